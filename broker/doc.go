@@ -13,10 +13,18 @@
 // requests.go has one row for each request, with its handler, mode and permissions. A handler decodes, calls the owners
 // of the state in the directory internal, and encodes.
 //
+// A new request needs such a row, a handler in a handle_*.go, and an entry for its fields in internal/testing/fields.
+// An administrative one also needs a row in audit.go, and one with a large answer the mode bulky. A new setting needs a
+// row in internal/broker/config/table.go, and its option in reconfigure.go and cmd/warmlog/serve_flags.go.
+//
 // [Options].Wrap and Accept add request codes, permissions and rules for messages: see examples/custombroker.
 //
-// The manual in the directory docs describes the broker's behaviour: broker.md, replication.md, security.md, and
-// rocketmq.md with its differences from RocketMQ.
+// The manual describes the broker in docs/broker/README.md, and its differences from RocketMQ in
+// docs/broker/rocketmq.md.
+//
+// Invariant: nothing of RocketMQ is passed over silently, because its users rely on it. Each key of broker.conf and
+// each field of a request is honoured, refused, or listed in the manual. Waiting work in a store of RocketMQ is
+// imported once, or the store is refused before a file changes: see takeover.go, which decides that by the options.
 //
 // # Fail-over
 //
@@ -26,9 +34,20 @@
 //
 // Members of a cluster with a lease, and former masters, forward sends to the master: see forwarding.go. A master that
 // stops hands over first, and can go on forwarding until all clients have new routes: see [Broker.Drain].
+// A broker whose master is a RocketMQ broker refuses sends instead. Each forwarded client takes up to two connections
+// at the master, one for sends and one for pops. A pop that waits at a master which hands over ends without messages.
 //
 // A slave that cannot serve a pull returns the consumer to the master, instead of answering with an error.
-// Answers of [Options].Wrap are not changed.
+// Answers of [Options].Wrap are not changed. That includes a pull whose read takes more than 5 s. The rule "able" of
+// [Options].Rules turns these returns on.
+//
+// If the whole process of a slave hangs, clients stay there until it leaves their route. So a slave registers for only
+// three times [Options].DeadAfter, and at least 4 s. Name servers of RocketMQ 4.9 ignore that time, so there the master
+// removes a slave that it has lost. A healthy slave that has lost its master is then missing for a moment.
+//
+// A slave can be the only source of old messages: see docs/history.md#sources. While it is absent, the broker refuses
+// a search, reset or trim by time that needs it within 2 s, because clients give up after 3 s. A consumer that returns
+// such a message for a retry gets no answer for up to 40 s, so that its client keeps the message.
 //
 // # Messages that wait
 //
@@ -38,6 +57,25 @@
 // A popped message is a lease of package group. So is an open transaction that is being checked: see
 // [TransactionOptions], and Complete in package group. Their state is converted from and to RocketMQ's.
 //
+// # Room for copies
+//
+// A retry, a dead letter, and a delivered or committed message are copies of the producer's message with further
+// properties. A record holds 32,767 bytes of properties, of which the broker adds about 100 to each message. A message
+// that leaves another 640 bytes free stays whole in all its copies. Refusing the copy of a fuller message would lose
+// it, so the copy gives up these things until it fits (room.go):
+//
+//  1. properties that only inform, such as TRACE_ON and ORIGIN_MESSAGE_ID
+//  2. the delay of a retry, if that is enough
+//  3. the end of its largest property, which PROPERTIES_TRUNCATED then marks; headers count as one property, and are
+//     lost whole
+//
+// The last step happens only if the topic's name is longer than about 50 bytes, or if a client or RocketMQ has filled
+// the properties further. Pops need no copy for a retry.
+//
+// A message that leaves less than 1,536 bytes of a segment free becomes a dead letter at its first retry. If even that
+// does not fit, the dead letter has only the place of the original, in the property DEAD_LETTER_OF. If the disk has no
+// space for a retry, the consumer gets an error and keeps the message.
+//
 // # Untrusted clients
 //
 // Clients may send any request. Their use of resources is limited:
@@ -46,7 +84,24 @@
 //	topics, groups, progress, clients, locks, queues      Options.MaxTable; the share of a client: limits.go
 //	concurrent searches, sizes of decoded bodies          handle.go, batch.go, internal/protocol
 //
-// With [Options].Users each request needs a signature (access.go) and the permissions in its row of requests.go.
+// A client that has used up its share of a table keeps its entries. Only the request that needs a new entry fails, even
+// if it is a heartbeat or a pull. An administrator may fill the tables of topics, queues and groups completely.
+// mqadmin brokerStatus shows the use of each named limit as limit.NAME.
+//
+// These limits have no option. A request that exceeds one is refused:
+//
+//	header of a request                     256 KiB, and 128 fields
+//	heartbeat, request for queue locks      1 MiB, and 100,000 elements
+//	filter expression                       16 KiB
+//	request of warmlog trim                 4 KiB
+//	queues of a topic                       65,536
+//	all users                               4 MiB, and 1,000 permissions for each
+//	key-value pairs of a name service       4 MiB
+//
+// docs/reference/requests.md has the limits of pulls, pops and queries.
+//
+// With [Options].Users each request needs a signature (access.go) and the permissions in its row of requests.go. A
+// request that has waited, such as a long poll, checks its user again, so that a change of the user applies at once.
 //
 // # Locks
 //

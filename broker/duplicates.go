@@ -16,6 +16,9 @@ import (
 
 // With Options.Store.Deduplication the store finds the retries of producers by their unique keys and bodies. This file
 // has what the broker adds: which messages of clients share both without being retries, and the answer to a retry.
+//
+// Bodies are compared as they were sent, so a message that is compressed differently the second time is stored again.
+// The retry of a consumer and a dead letter are never duplicates.
 
 // clientMark is the property by which the store tells the messages of clients from those that the embedding program
 // appends, whose bodies it does not compare. RocketMQ and all releases have added it to each message of a client.

@@ -47,6 +47,19 @@ func (b *Broker) Describe(chan<- *prometheus.Desc) {}
 
 // Collect sends metrics with the names, labels and buckets of https://rocketmq.apache.org/docs/observability/01metrics.
 // Topics, and pairs of topic and group, beyond 1,000 share the label value [progress.Others].
+//
+// Labels and meanings are those of RocketMQ 5.3.3. So rocketmq_storage_size is the used space of the file system, and
+// warmlog_log_size_bytes is the size of the log. The metrics differ from RocketMQ's in these points:
+//
+//   - rocketmq_rpc_latency covers sends only. Its label result is success or oneway.
+//   - rocketmq_messages_in_total counts a delayed message once, when it is sent.
+//   - Traffic includes retry and dead-letter topics. That of consumers always has the label is_retry.
+//   - Lags include groups without a consumer, retry topics, and messages that a filter will reject. Latencies are
+//     reported for the 100 largest lags.
+//   - Clients before 4.0 have the version v3.
+//   - rocketmq_messages_out_total and rocketmq_throughput_out_total count only what this broker has sent, so a query
+//     can add them up over all brokers. At a master, pulls from its slaves appear in
+//     rocketmq_messages_out_at_slaves_total, in the rocketmq_consumer_* metrics, and in the statistics of mqadmin.
 func (b *Broker) Collect(to chan<- prometheus.Metric) {
 	s := &scrape{descs: map[string]*prometheus.Desc{}, node: prometheus.Labels{"cluster": b.o.Cluster, "node_type": "broker", "node_id": b.o.Name}, to: to}
 	tables := b.tables.Snapshot()

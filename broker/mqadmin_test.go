@@ -17,8 +17,8 @@ const (
 	noContainer    = "each process is one broker"
 	noStaticTopics = "there are no static topics"
 	noController   = "there is no controller: `warmlog cluster` shows epochs and the in-sync set of " +
-		"[replication](replication.md)"
-	noColdReads    = "reads of backlogs have [their own rules](page-cache.md)"
+		"[replication](../replication.md)"
+	noColdReads    = "reads of backlogs have [their own rules](../page-cache.md)"
 	noRocksDB      = "no state is in RocksDB"
 	noNameSettings = "the name service has no settings"
 )
@@ -119,10 +119,76 @@ var subcommands = []struct {
 	{"wipeWritePerm", []int32{205}, ""},
 }
 
+// differences has the subcommands that work with a difference. Their names are separated by spaces.
+var differences = []struct{ names, text string }{
+	{
+		"cleanExpiredCQ cleanUnusedTopic",
+		"They have nothing to do.",
+	},
+	{
+		"cloneGroupOffset",
+		"If the group was moved by a reset, a fail-over or a deletion, and no consumer has followed yet, the new " +
+			"offset acts as a reset.",
+	},
+	{
+		"consumerProgress",
+		"It does not count trimmed or expired messages. A group whose offset is below the first message of a queue " +
+			"is shown at that message.",
+	},
+	{
+		"deleteExpiredCommitLog",
+		"It applies the retention that is in effect.",
+	},
+	{
+		"deleteSubGroup deleteTopic",
+		"They need a master, and as many slaves as a message does. Until the slaves have confirmed a deletion, sends " +
+			"to the topic and pops get \"service not available\".",
+	},
+	{
+		"getUser copyUser listUser",
+		"Lists have no passwords. `getUser` and `copyUser -u` get one only [with `--reveal-passwords` and " +
+			"TLS](../broker/access.md#rocketmqs-proxy). Otherwise `copyUser` needs the user to exist at the target.",
+	},
+	{
+		"haStatus",
+		"It shows 0 for rates and for `MasterFlushOffset`.",
+	},
+	{
+		"queryMsgById",
+		"With `-s true` it stores the message again, also with `--deduplicate`. Within that window, the copy gets " +
+			"`reconsumeTimes` 1.",
+	},
+	{
+		"resetOffsetByTime",
+		"With `-f false` it only moves a group back, as in RocketMQ 4.9.",
+	},
+	{
+		"updateBrokerConfig",
+		"It changes [some settings](settings.md#changes-at-run-time). It also promotes a slave, with `-k brokerId -v " +
+			"0` or `-v 0,force`. `-k in-sync -v 0,until-in-sync` lowers the number of slaves that a message waits " +
+			"for, until enough are in sync again.",
+	},
+	{
+		"updateOrderConf",
+		"Routes always have the list of an [ordered topic](../broker/scaling.md#ordered-messages), as with " +
+			"`orderMessageEnable=true`. Deleting the topic does not delete the list. Name services do not exchange " +
+			"it, so give `mqadmin` all of them.",
+	},
+	{
+		"updateSubGroupList updateTopicList",
+		"They change all elements or none, and take up to 1 MiB.",
+	},
+	{
+		"wipeWritePerm",
+		"It lasts until `addWritePerm`, or until the master restarts, changes or reconnects to the name service. At " +
+			"RocketMQ's name servers, any change of a topic ends it too.",
+	},
+}
+
 // The manual lists the subcommands that send a request which neither the broker nor the name service handles.
 func TestListOfRequestsIsCurrentForMqadmin(t *testing.T) {
 	part := manualtest.Part{Page: requestsPage, Source: "broker/mqadmin_test.go", Command: requestsCommand}
-	part.Check(t, listSubcommands(t), *updateRequests)
+	part.Check(t, listSubcommands(t)+listDifferences(), *updateRequests)
 }
 
 // listSubcommands returns the subcommands that do not work as a table in Markdown, with one row for each reason.
@@ -152,6 +218,16 @@ func listSubcommands(t *testing.T) string {
 		codes := strings.Trim(fmt.Sprint(slices.Compact(slices.Sorted(slices.Values(missing[reason])))), "[]")
 		fmt.Fprintf(&table, "| `%s` | %s | %s |\n",
 			strings.Join(names[reason], "`, `"), strings.ReplaceAll(codes, " ", ", "), reason)
+	}
+	return table.String() + "\n"
+}
+
+// listDifferences returns differences as a table in Markdown.
+func listDifferences() string {
+	var table strings.Builder
+	table.WriteString("These work with a difference:\n\n| subcommands | difference |\n| --- | --- |\n")
+	for _, d := range differences {
+		fmt.Fprintf(&table, "| `%s` | %s |\n", strings.ReplaceAll(d.names, " ", "`, `"), d.text)
 	}
 	return table.String() + "\n"
 }

@@ -68,7 +68,8 @@ type Options struct {
 
 	// MaxTable limits each of the tables that clients can extend, in bytes: topics, groups and progress as JSON, and
 	// the memory of connected clients and of queue locks. All topics together may have one queue for each 16 bytes. 0:
-	// 8 MiB, enough for about 30,000 topics. RocketMQ's slaves accept up to 16 MiB.
+	// 8 MiB, enough for about 30,000 topics, 13,000 producers or 42,000 queue locks. RocketMQ's slaves accept up to
+	// 16 MiB.
 	MaxTable int
 	// MaxUnacked limits the popped messages of one group in one queue that are not acknowledged. At the limit, pops
 	// get only those. Each takes about 100 bytes of memory. 0: 1,000,000.

@@ -64,10 +64,10 @@ func TestEachRequestHasOneRow(t *testing.T) {
 	}
 }
 
-var updateRequests = flag.Bool("update-requests", false, "write the list of requests in docs/broker/rocketmq.md")
+var updateRequests = flag.Bool("update-requests", false, "write the list of requests in docs/reference/requests.md")
 
 const (
-	requestsPage    = "../docs/broker/rocketmq.md"
+	requestsPage    = "../docs/reference/requests.md"
 	requestsCommand = "go test ./broker -run TestListOfRequestsIsCurrent -update-requests"
 )
 
@@ -76,17 +76,42 @@ func TestListOfRequestsIsCurrent(t *testing.T) {
 	part.Check(t, listRequests(), *updateRequests)
 }
 
+// requestNotes has the limits of single requests, and their differences from RocketMQ, by name.
+var requestNotes = map[string]string{
+	"SEND_BATCH_MESSAGE": "A batch has up to 65,536 messages. They inherit its properties, and also its keys " +
+		"if none of them has keys.",
+	"PULL_MESSAGE": "A pull gets up to 1,024 messages, and waits for up to 20 s. If retention has deleted " +
+		"unread messages, the field `lostMessages` of the answer counts them. The [comment of package " +
+		"getmessage](../../getmessage/doc.go) lists how answers differ from those of RocketMQ.",
+	"QUERY_MESSAGE": "The answer has at most 64 messages and 8 MiB.",
+	"UPDATE_CONSUMER_OFFSET": "A commit is ignored if it is beyond the end of its queue, or if its consumer " +
+		"has not yet learnt of a reset, a fail-over or the deletion of the topic. The answer then has a remark. If " +
+		"the first commit of a group is beyond the end, the group begins at that end.",
+	"INVOKE_BROKER_TO_GET_CONSUMER_STATUS": "The answer omits consumers that do not reply within 3 s.",
+	"QUERY_CONSUME_QUEUE":                  "One request reads at most 10,000 entries and 256 MiB.",
+	"RESUME_CHECK_HALF_MESSAGE": "The master checks a transaction in `TRANS_CHECK_MAX_TIME_TOPIC` again. The " +
+		"request fails if the transaction has ended.",
+	"SEND_REPLY_MESSAGE": "The reply goes to the producer of the request, and is then stored. A producer in " +
+		"Java 5.3.3 must use the form with a callback, because the blocking form stops waiting once the request is " +
+		"sent.",
+	"UPDATE_AND_CREATE_STATIC_TOPIC": "Always refused, because there are no static topics.",
+	"POP_MESSAGE": "A pop gets up to 1,024 messages or 4 MiB, not 32 messages, and waits for up to a minute. " +
+		"Once it has one message, its filter searches for at most 5 s. Messages that wait for a retry count for " +
+		"`--max-unacked`. At that limit, the group gets no later messages of the queue.",
+}
+
 // listRequests returns requestTypes as a table in Markdown, sorted by code.
 func listRequests() string {
 	var table strings.Builder
-	table.WriteString("\n| code | request | needs |\n| --- | --- | --- |\n")
+	table.WriteString("\n| code | request | needs | notes |\n| --- | --- | --- | --- |\n")
 	for _, code := range slices.Sorted(maps.Keys(requestsByCode)) {
 		row := requestsByCode[code]
 		var needs []string
 		for _, rule := range row.needs {
 			needs = append(needs, rule.text)
 		}
-		fmt.Fprintf(&table, "| %d | `%s` | %s |\n", code, row.name, strings.Join(needs, "; "))
+		fmt.Fprintf(&table, "| %d | `%s` | %s | %s |\n",
+			code, row.name, strings.Join(needs, "; "), requestNotes[row.name])
 	}
 	return table.String() + "\n"
 }

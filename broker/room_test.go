@@ -54,7 +54,7 @@ func TestMessageWithRoomStaysWholeInRetriesAndAsDeadLetter(t *testing.T) {
 	b, c := openQuickRetries(t)
 	topic, group := strings.Repeat("t", 127), strings.Repeat("g", 255-len("%RETRY%"))
 	c.succeeds(c.setQueues(topic, 2))
-	const room = 640 // as docs/broker/README.md says
+	const room = 640 // as the package comment says
 	property := strings.Repeat("x", largestAccepted(t, 1<<15, func(text string) *remoting.Command {
 		return c.send(topic, 1, "", "large", text)
 	})-room+message.PropCRCSize)

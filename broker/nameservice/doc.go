@@ -11,6 +11,8 @@
 // id 0 for queue locks and for the bounds of queues. Slaves without a master register their topics, so that the routes
 // outlast restarts of the name server and of the slaves. These topics count only while no master is registered, and
 // replace none that a master has registered.
+// RocketMQ's name servers differ if they restart without a master: one of 4.9 has no route, and one of release 5 takes
+// the topics from one slave, and keeps them until they are deleted there.
 //
 // The state version of a registration is the epoch of the broker's log. While a master is registered, a broker of an
 // older epoch cannot take its place. RocketMQ's name server has the same rule.
@@ -21,6 +23,11 @@
 // The server keeps all else in memory: brokers register again after its restart. Until then a server with a file
 // withholds routes, instead of denying a topic or omitting a group. [Table] limits the number of brokers. No other
 // lock is taken while Table.mu is held.
+//
+// Invariant: the server rather gives no route than a wrong one, because a client that gets no answer keeps the route
+// that it has. So a master registers all its topics each time, and a deleted topic leaves the route before its deletion
+// is answered. A restarted server holds a request for up to 2 s, and then refuses it, until its groups have registered
+// again (warmup.go). It waits 10 s for a group, or 35 s for one of RocketMQ, which registers less often (roster.go).
 //
 // Source: RouteInfoManager, DefaultRequestProcessor and ClientRequestProcessor of RocketMQ 4.9 and 5.3. Static topics
 // are not supported.

@@ -8,6 +8,7 @@ import (
 
 // templateTopic has the route that producers use for a topic that does not exist yet. The Java client takes it only
 // once for each such topic. After a route without a writable queue it would never send to that topic.
+// So this server has no route for it while no group accepts messages. RocketMQ's name server gives a read-only one.
 const templateTopic = "TBW102"
 
 // acceptsStandardJSON reports whether the client of a request reads standard JSON.

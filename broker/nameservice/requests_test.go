@@ -10,7 +10,7 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/manualtest"
 )
 
-var updateRequests = flag.Bool("update-requests", false, "write the list of requests in docs/broker/rocketmq.md")
+var updateRequests = flag.Bool("update-requests", false, "write the list of requests in docs/reference/requests.md")
 
 func TestListOfRequestsIsCurrent(t *testing.T) {
 	table := "\n| code | request | needs |\n| --- | --- | --- |\n"
@@ -18,7 +18,7 @@ func TestListOfRequestsIsCurrent(t *testing.T) {
 		table += fmt.Sprintf("| %d | `%s` | %s |\n", code, requestsByCode[code].name, requestsByCode[code].needs.text)
 	}
 	manualtest.Part{
-		Page:    "../../docs/broker/rocketmq.md",
+		Page:    "../../docs/reference/requests.md",
 		Source:  "broker/nameservice/requests.go",
 		Command: "go test ./broker/nameservice -run TestListOfRequestsIsCurrent -update-requests",
 	}.Check(t, table+"\n", *updateRequests)

@@ -67,7 +67,13 @@ topic. Its dead letters stay in the topic %DLQ%GROUP. A running consumer would c
 group again, so the command refuses a group that has one.
 
 With access control the user needs Delete on the group. It checks for consumers only with
-Get on the group, and that the group exists only with List on Group:*.`,
+Get on the group, and that the group exists only with List on Group:*.
+
+` + deletionOnFullDiskHelp + `
+
+On a full disk, a broker with replicas has space to delete each group that has popped
+messages, or unread ones in the oldest segment. Other deletions of groups, and those of
+users, fail after a few hundred, until retention has deleted a segment.`,
 		Example: `  warmlog groups delete billing --broker 127.0.0.1:10911`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {

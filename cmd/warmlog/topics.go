@@ -299,7 +299,9 @@ offsets in it. Stop its producers first, because a message can create the topic 
 keep the topic and remove its messages, use trim.
 
 With access control the user needs Delete on the topic. With Get, too, the command fails for
-a topic that does not exist.`,
+a topic that does not exist.
+
+` + deletionOnFullDiskHelp,
 		Example: `  warmlog topics delete orders --broker 127.0.0.1:10911`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -317,3 +319,9 @@ a topic that does not exist.`,
 	broker.require(cmd)
 	return cmd
 }
+
+// deletionOnFullDiskHelp is a part of the help of the commands that delete a topic or a group.
+const deletionOnFullDiskHelp = `On a full disk the deletion can take effect, and still report that a file cannot be
+saved. Repeat it once retention has freed space. The master can also refuse it because a slave
+with --keep-unread is full. That slave then stops keeping the messages that the deletion would
+free, so repeat the deletion a little later.`

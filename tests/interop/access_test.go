@@ -60,7 +60,7 @@ func (n securedNode) addUser(name, kind string, entries ...string) {
 	}
 }
 
-// The users have just the permissions that docs/security.md names.
+// The users have just the permissions that docs/broker/access.md names.
 func TestPermissionsOfRepliesAndTraces(t *testing.T) {
 	consoleOf(t)
 	t.Parallel()

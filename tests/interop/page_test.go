@@ -13,6 +13,7 @@ import (
 
 var (
 	commandBlock = regexp.MustCompile(`(?m)(^ {4,}(export|warmlog|mqadmin) .*\n)+`)
+	continuation = regexp.MustCompile(`\\\n +`) // of a long command
 	localAddress = regexp.MustCompile(`127\.0\.0\.1:\d+`)
 )
 
@@ -35,6 +36,7 @@ type page struct {
 func openPage(t testing.TB, path string, serveFlags ...string) *page {
 	text, err := os.ReadFile(path)
 	must(t, err)
+	text = continuation.ReplaceAll(text, nil)
 	p := &page{
 		TB: t, blocks: commandBlock.FindAllString(string(text), -1), dir: t.TempDir(), serveFlags: serveFlags,
 		isUsed: map[string]bool{}, addresses: map[string]string{}, variables: map[string]string{},

@@ -16,7 +16,7 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
-// proxyConfig has the settings of docs/security.md, and two ports.
+// proxyConfig has the settings of docs/broker/access.md, and two ports.
 const proxyConfig = `{
 	"rocketMQClusterName": "DefaultCluster",
 	"enableAclRpcHookForClusterMode": true,

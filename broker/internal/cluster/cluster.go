@@ -2,6 +2,8 @@
 // and exchanges topics, groups, users, members and queue locks. RocketMQ's brokers send no documents, so it transfers
 // their tables by requests. The log, the offsets and the routing of pulls belong to the node.
 //
+// frozen.go decides when a slave that hangs leaves the routes.
+//
 // Invariant: a document is sent with the state at that moment, so an older state never replaces a newer one. The
 // package keeps nothing across a crash: a starting broker receives the documents of the others again.
 //

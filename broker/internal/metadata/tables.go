@@ -9,7 +9,9 @@
 // log, or lost. [Tables.RestoreTopics] and [Tables.RestoreGroups] then add the entries that are evidently missing. The
 // topics that have an age are saved twice, because their messages would expire without it: see agesfile.go.
 //
-// An entry that an operator has edited in a file gets a new stamp, so that it replaces those of other brokers.
+// An entry that an operator has edited in a file gets a new stamp, so that it replaces those of other brokers. A
+// topic with messages returns if it is only removed from the file. If a crash has torn a file, the broker warns, uses
+// its previous version NAME.bak, and keeps the torn one as NAME.torn-TIME.
 //
 // Lock order: Tables.saving, changeLog.mu, the locks of one table, Tables.mu.
 package metadata

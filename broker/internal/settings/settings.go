@@ -12,6 +12,9 @@
 // A broker that never had a replica writes no records. Neither do the groups and retry topics that clients cause: their
 // stamps lose against any explicit change, and they travel in documents.
 //
+// ages.go decides whether a broker knows the ages of all topics, without which retention must not delete by age.
+// release.go has the changes that free the disk of a full slave.
+//
 // Lock order: Log.changing, Log.reading, the lock of Log.reader, the locks of Options.TakenBack, Log.mu, those of the
 // tables and the offsets.
 package settings

@@ -11,5 +11,8 @@
 // master with the log can continue it, and repeating it changes nothing. The master serves no pop or recall, and
 // retention deletes no segment, before the import is complete.
 //
+// The handles of imported timers and pops stay valid. A message in a retry topic of pops gets all its attempts again.
+// The lag of a group does not count imported messages.
+//
 // Sources: TimerMessageStore, TimerCheckpoint, PopReviveService, PopCheckPoint and ConsumerOrderInfoManager.
 package takeover

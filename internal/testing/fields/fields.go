@@ -2,8 +2,8 @@
 // stored setting of topics and groups. A field is honoured, ignored, or refused. A field that narrows a change or a
 // deletion is never ignored.
 //
-// The tests of this package write the exceptions to docs/broker/rocketmq.md. A test in tests/interop compares the entries with
-// the fields of RocketMQ's classes.
+// The tests of this package write the exceptions to docs/reference/requests.md. A test in tests/interop compares the
+// entries with the fields of RocketMQ's classes.
 package fields
 
 import "slices"
@@ -19,13 +19,15 @@ type Entry struct {
 	Classes []string
 	// Honoured has the fields that have their effect, separated by spaces.
 	Honoured string
+	// Noted has those of the honoured fields whose effect may surprise a user.
+	Noted []Exception
 	// Ignored has the fields without an effect.
 	Ignored []Exception
 	// Refused has the fields that make a request fail, with some values or with all.
 	Refused []Exception
 }
 
-// An Exception is a reason why fields are not honoured.
+// An Exception is a reason why fields are not honoured, or a note on honoured ones.
 type Exception struct {
 	Fields string // separated by spaces
 	Reason string // a phrase in Markdown, in lower case and without a full stop

@@ -10,17 +10,17 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/manualtest"
 )
 
-var update = flag.Bool("update-fields", false, "write the list of fields in docs/broker/rocketmq.md")
+var update = flag.Bool("update-fields", false, "write the list of fields in docs/reference/requests.md")
 
 func TestListOfFieldsIsCurrent(t *testing.T) {
 	manualtest.Part{
-		Page:    "../../../docs/broker/rocketmq.md",
+		Page:    "../../../docs/reference/requests.md",
 		Source:  "internal/testing/fields",
 		Command: "go test ./internal/testing/fields -update-fields",
 	}.Check(t, listExceptions(), *update)
 }
 
-// listExceptions returns the ignored and the refused fields as a table in Markdown.
+// listExceptions returns the noted, ignored and refused fields as a table in Markdown.
 func listExceptions() string {
 	var table strings.Builder
 	table.WriteString("\n| request or setting | field | treatment |\n| --- | --- | --- |\n")
@@ -32,6 +32,7 @@ func listExceptions() string {
 	add("all requests", "ignored", Common)
 	for _, e := range All() {
 		owner := cmp.Or(e.Settings, quote(e.Requests))
+		add(owner, "honoured", e.Noted)
 		add(owner, "ignored", e.Ignored)
 		add(owner, "refused", e.Refused)
 	}

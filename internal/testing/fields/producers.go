@@ -27,7 +27,7 @@ var producers = []Entry{
 		Honoured: "KEYS TAGS UNIQ_KEY DELAY TRAN_MSG PGROUP CHECK_IMMUNITY_TIME_IN_SECONDS TIMER_DELAY_SEC " +
 			"TIMER_DELAY_MS TIMER_DELIVER_MS REPLY_TO_CLIENT",
 		Ignored: []Exception{
-			{"WAIT", "each send waits for the broker's [durability](durability.md)"},
+			{"WAIT", "each send waits for the broker's [durability](../guarantees.md)"},
 			{"INNER_MULTI_DISPATCH", "there are no light message queues, as by default in RocketMQ"},
 		},
 		Refused: []Exception{{"TIMER_DEL_UNIQKEY", "recall a timer message by its handle"}},

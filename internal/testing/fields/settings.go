@@ -13,6 +13,11 @@ var settings = []Entry{
 	{
 		Settings: "attributes of a topic",
 		Honoured: "reserve.time",
+		Noted: []Exception{{
+			"reserve.time",
+			"the hours for which the topic keeps its messages; -1 or 0 selects `--retention`; a value that RocketMQ " +
+				"has stored counts only after you have set it again",
+		}},
 		Refused: []Exception{
 			{"queue.type", "the value `BatchCQ`"},
 			{"cleanup.policy", "the value `COMPACTION`"},
@@ -24,6 +29,11 @@ var settings = []Entry{
 		Classes:  []string{"SubscriptionGroupConfig"},
 		Honoured: "groupName consumeEnable consumeBroadcastEnable retryQueueNums retryMaxTimes brokerId " +
 			"whichBrokerWhenConsumeSlowly notifyConsumerIdsChangedEnable groupSysFlag",
+		Noted: []Exception{{
+			"consumeBroadcastEnable",
+			"as in RocketMQ, `false` refuses push consumers that broadcast; `mqadmin updateSubGroup` sets that value " +
+				"unless you give it `-d true`",
+		}},
 		Ignored: []Exception{
 			{"groupRetryPolicy consumeMessageOrderly", "RocketMQ's proxy reads and applies them"},
 			{
@@ -35,5 +45,10 @@ var settings = []Entry{
 	{
 		Settings: "table of groups",
 		Honoured: "subscriptionGroupTable forbiddenTable",
+		Noted: []Exception{{
+			"forbiddenTable",
+			"it applies to all reads at its broker; to lift an entry, edit `subscriptionGroup.json` or delete the " +
+				"group",
+		}},
 	},
 }
