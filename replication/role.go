@@ -96,5 +96,9 @@ func (n *Node) wrongRole(r *role) error {
 		return &refusal{Reason: "this node is the master", Master: &last, Report: &report}
 	}
 	master := n.masterAddresses(r.master)[0]
-	return &refusal{Reason: "this node is a slave of " + master, Follows: master, Epoch: &last, Report: &report}
+	reason := "this node is a slave of " + master
+	if master == "" {
+		reason = "this node is a slave, and knows no master"
+	}
+	return &refusal{Reason: reason, Follows: master, Epoch: &last, Report: &report}
 }

@@ -55,6 +55,13 @@ func TestRefusedNodes(t *testing.T) {
 	waitfor.Text(t, "the refusal", "this node is a slave of "+master.node.Address().String(), log.String)
 }
 
+func TestSlaveWithoutAMasterSaysSoInItsRefusal(t *testing.T) {
+	t.Parallel()
+	o := replication.Options{Name: "alone", Listen: "127.0.0.1:0", Master: replication.At("")}
+	alone := start(t, t.TempDir(), o)
+	until(t, start(t, t.TempDir(), slaveOf(alone, "another")), state("this node is a slave, and knows no master"))
+}
+
 // Nodes exchange documents in both directions, and the higher version wins. A restarted master gets the newer
 // ones.
 func TestDocuments(t *testing.T) {
