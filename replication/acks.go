@@ -36,8 +36,9 @@ func (n *Node) SetAcks(ctx context.Context, acks int) error {
 }
 
 // LowerAcks is [Node.SetAcks] for the time in which slaves are missing. The former number returns by itself, once so
-// many slaves have stayed connected and kept up for Options.DeadAfter. Appends do not fail then: they wait while the
-// slaves connect again to learn the number. Until then, [Status].RestoreAcks has it.
+// many slaves have stayed connected for Options.DeadAfter, and have got each message within a fifth of that time.
+// Appends do not fail then: they wait while the slaves connect again to learn the number. Until then,
+// [Status].RestoreAcks has it.
 //
 // The lowering belongs to the group. It outlasts restarts and fail-overs, unless the next master is of release 0.4 or
 // has it only from such a node. That one waits for as many slaves as its options ask for.

@@ -27,6 +27,10 @@ type Security struct {
 	// its secret without a pause: restart each node with the new secret here, and then each with the new one as Secret
 	// and none here. A group gets its first secret in the same way. While Secret is empty, the port is open to clients
 	// without a secret, whatever this list has. No entry may be empty.
+	//
+	// During a change the count of refused connections can grow a little, because a node may offer the wrong secret
+	// first. A node of release 0.5 has only one secret: leave it out of the first round, and restart it first in the
+	// second. If the group has several such nodes, upgrade them before.
 	OtherSecrets [][]byte
 }
 

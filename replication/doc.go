@@ -18,20 +18,133 @@
 //   - in static mode, of as many slaves as Options.Acks says; by default none,
 //   - in lease mode, of the whole in-sync set, which must have at least Options.Acks slaves.
 //
-// A message that has waited for a slave is confirmed. A node leads only if it has shown that it has all confirmed
-// messages, and no node removes one, unless an operator forces it. With Options.AckFlushed it is on the disks of the
-// slaves, too, and survives a power cut. Consumers do not see a message before that.
+// A message that has waited for a slave is confirmed, and consumers do not see it before. A node leads only if it has
+// shown that it has all confirmed messages, and no node removes one, unless an operator forces it. If your readers keep
+// their own positions, set Options.Acks, so that no fail-over removes a message that they have read.
 //
 // A weaker guarantee is among the faults of [Status]: a number of slaves that stays below the options although enough
-// are in sync, and acknowledged messages that a node has moved to quarantine.
+// are in sync, and acknowledged messages that a node has moved to quarantine. The node writes a note of such a loss
+// before it truncates its log, so that a crash cannot hide the loss.
 //
 // Set Security.Secret, because otherwise every client that reaches the port can pose as a slave, or replace the master.
 //
 // A RocketMQ broker can be the slave or, with Options.Protocol, the master. Its protocol has no epochs and no proofs,
 // and its slaves never count for an append.
 //
-// The manual describes starts, promotions and limits in docs/replication.md, restored stores in docs/monitoring.md,
-// and pairs with RocketMQ in docs/broker/rocketmq.md.
+// docs/replication.md describes the operation of a group, docs/backup.md#restore restored stores, and
+// docs/broker/rocketmq.md#mixed-pairs pairs with RocketMQ. examples/replicated is a program that uses this package
+// without package node.
+//
+// # Which node may lead
+//
+// At each start of a master, promotion and election, the node asks the other nodes about their logs, and copies what it
+// lacks. It asks those in Options.Replicas, and the slaves that a master has seen within an hour, unless they were
+// removed. If all of them answer, it has all messages that still exist, and leads.
+//
+// If some are silent, the node must be sure that those are not the only ones with a confirmed message. An answer helps
+// only if it comes from a node that can vouch for its log, which means that the log cannot have lost its end:
+//
+//   - A node vouches at once if it has kept running, or if it was closed and its file system has stayed mounted.
+//   - A node that was closed otherwise, that has the durability Flushed, or that was killed while its file system
+//     stayed mounted probably has its whole log. It vouches after the others have had 1.5 times Options.DeadAfter to
+//     answer, or when an operator asks for a promotion.
+//   - A node does not vouch after a power cut without Flushed, after a failed sync, with new or copied files, or with a
+//     log that has become shorter, as when Open ends it at a corrupt record. It must first catch up with a master.
+//
+// How many answers are enough depends on the mode:
+//
+//   - With a lease, one member of the in-sync set must vouch.
+//   - In static mode with Options.Acks N, at most N nodes may be silent or unable to vouch. The last master needs no
+//     answer when it restarts, if it vouches itself.
+//   - In static mode without Acks, a promotion needs an answer from the former master, or from all other nodes.
+//
+// A static master that starts with an empty, incomplete or restored log waits for all of Options.Replicas. The exact
+// rule is in internal/core/proof.go.
+//
+// A killed node may have acknowledged records that were only in the page cache, which keeps them while the file system
+// stays mounted. Only Linux can show that it has. For tmpfs, and from Linux 4.14 on for ext4, XFS, btrfs and F2FS if
+// /sys is mounted, the evidence also holds in a new container. For other file systems, such as overlayfs, ZFS and NFS,
+// it needs Linux 6.8, and does not outlast the container.
+//
+// # A former master
+//
+// A former master can return with records from the end of its epoch that the new master never got. It moves them to
+// warmlog/quarantine, and follows. If some were acknowledged, it has the fault "messages-lost" until the operator has
+// taken the files away, also across restarts. If the master has waited for slaves, only the messages that the node
+// knows as confirmed count for that fault. Otherwise all do, also those of a restored backup. Records of offsets, trims
+// and settings never count. There are three special cases:
+//
+//   - If the records are confirmed, the node keeps them and does not follow, and both nodes report the conflict. A
+//     forced [Node.Promote] at the master gives them up.
+//   - If one of them is the deletion of a topic or queue, the deleted messages return, with their offsets and waiting
+//     work. The node may have to read its whole log to rebuild those queues, and confirms no message until then.
+//   - If retention or a trim has deleted the last record that both logs have in common, the node moves its whole log to
+//     quarantine, and copies the master's. It cannot take back a change of settings whose record was deleted, too. Both
+//     nodes need a release after 0.4 for this case.
+//
+// The reverse case is a promoted master that returns with an empty directory or a backup, and with the options of a
+// slave. The other nodes tell it that it is the master. It waits for all of them, copies their log, and leads.
+//
+// # Nodes with different limits
+//
+// Each node deletes segments by its own limits, so a slave can keep older messages than its master: see
+// docs/history.md#history-on-a-slave. Three rules keep that history safe, and avoid needless copies.
+//
+// Retention usually deletes a segment at once when all its messages were trimmed. A slave that is away and lacks the
+// segment would then have to start over. So all nodes keep it for an hour after the last connection of that slave,
+// and without a time limit for a slave that is a source. After a restart or a promotion the hour begins anew for the
+// slaves that have Options.Listen. The limits of size, age and disk still delete such a segment, and so does a node
+// that is short of disk space. See retention.go.
+//
+// A slave whose log ends below the master's oldest segment starts over. It deletes the segments that its own limits
+// would have deleted if it had stayed connected. It also deletes those that the archive has, unless it is a source.
+// It moves the others to quarantine, and in doubt keeps a segment. So the fault history-quarantined can also name
+// messages that were trimmed while the slave was away, if the master has restarted since. See startover.go.
+//
+// A node with an empty log copies only the segments that its own MaxBytes, ages and DeleteAbove would keep. It gets
+// the offsets of groups, the settings and the numbering of the queues beside the log. Whatever its limits are, it
+// also copies these parts, because it may become the master:
+//
+//   - the log from the oldest waiting timer, taken job or open transaction on
+//   - the window of deduplication, and the part that the archive lacks
+//   - with KeepUnread, the unread messages. If the other node lacks KeepUnread, it may not know all groups, and only
+//     the ages shorten the copy.
+//   - the records of commits and settings, if the other node only copies the log and so has no tables of them
+//
+// If one of the two nodes runs release 0.5 or an earlier one, the copy begins with the oldest segment.
+//
+// # Limits
+//
+// In the following cases a node can lead although it lacks confirmed messages, which the others may then move to
+// quarantine. If you know of one of the first three, follow docs/backup.md#restore before you start the node.
+//
+//   - Its volume or virtual machine was rolled back to a snapshot of a closed or Flushed store.
+//   - A copy that was made since its last start was written over its files.
+//   - After a kill, its disk has lost writes while it stayed mounted, and the kernel has dropped them from memory.
+//   - It runs on a clone of the volume of a master that was alone in its in-sync set, while that master is down.
+//   - In static mode, only the nodes remember a promotion, or a number of slaves that was raised above 0. A slave with
+//     a new or restored disk has forgotten both. It can then acknowledge messages for a former master that is cut off
+//     from the new one.
+//   - A promotion cannot ask a slave without Options.Listen, or one that it has never heard of. So list all nodes in
+//     Options.Replicas.
+//
+// An elected master gives up its lease if it is cut off from so many slaves that these could continue without it. It
+// can only count the slaves that it knows how to ask. If it keeps the lease although it accepts nothing, stop it.
+//
+// # The files of this package
+//
+// Package core decides who leads and what a follower may remove, and driver.go executes its actions. The rest is I/O:
+//
+//	stream.go, flight.go, waiters.go   which records share a frame to a slave, and the appends that wait for it
+//	authentication.go, secret.go       the proof of the secret, with internal/secret
+//	evidence.go                        what the machine shows about the log: its files, its mount, failed syncs
+//	acks.go, removal.go                changes of the number of slaves; the removal of a node
+//	compare.go, corrupt.go, donor.go   the repair of corrupt records from another node
+//	backup.go, full.go                 slaves with an old backup, or with a full disk
+//	startover.go, retention.go         what an empty node copies; which segments stay for absent slaves
+//	exchange.go, outdated.go           documents, and whether this node has those of its master
+//	faults.go, losses.go               the states that are faults if they last; the notes of lost messages
+//	legacy.go, tombstones.go           nodes of release 0.2; the deletions of releases up to 0.5
 //
 // # Locks
 //

@@ -160,7 +160,8 @@ func (n *Node) setDocument(d Document) (newer bool, err error) {
 
 // FlushDocuments waits until the connected nodes have the documents of this one, and their Options.Received has
 // returned. That includes a connection which is still being set up, once the master has accepted it. A node that
-// disconnects ends the wait for it. The error is that of ctx.
+// disconnects ends the wait for it. The error is that of ctx. Call it before [Node.HandOver] and [Node.Close], so that
+// the next master has the last versions.
 //
 // A node of release 0.2 confirms nothing, so FlushDocuments waits only until its documents are sent.
 func (n *Node) FlushDocuments(ctx context.Context) error {

@@ -16,7 +16,7 @@ import (
 // Fault is a fault of the group that has lasted for longer than a restart of a node takes. The node has logged a
 // warning with its cause, and logs its end.
 type Fault struct {
-	// Name is its kind, such as "refused" or "no-master". docs/monitoring.md lists them.
+	// Name is its kind, such as "refused" or "no-master". docs/reference/conditions.md lists them.
 	Name string `json:"name"`
 	// Subject is the other node or the request concerned, if there can be several.
 	Subject string    `json:"subject,omitempty"`

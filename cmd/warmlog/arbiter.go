@@ -32,7 +32,7 @@ two brokers need a third voter to replace a master that has failed. Run it on a 
 
 Give it the --lease, the secret and the TLS of the brokers. If they have --cluster or
 --broker-name, give it both as --cluster. Each broker group needs an arbiter of its own.
-docs/voters.md shows how to add, replace and remove voters.`,
+docs/replication.md#changing-the-voters shows how to add, replace and remove voters.`,
 		Example: `  warmlog arbiter --dir /data/arbiter --lease raft://a:10913,b:10913,c:10913 --voter :10913
   warmlog arbiter --dir /data/arbiter --lease raft://a:10913,b:10913,c:10913 --voter :10913 --cluster Shop/shop-a`,
 		Args: cobra.NoArgs,

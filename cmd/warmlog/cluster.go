@@ -28,7 +28,49 @@ leader, its epoch, and the in-sync set. Only nodes of this set can become the le
 they have all acknowledged messages. Voters demand the secret and the TLS of the brokers.
 
 With --in-sync N the set keeps at least N+1 nodes, so it can list nodes that are down.
-warmlog status at the leader shows those that keep up now.`,
+warmlog status at the leader shows those that keep up now.
+
+Using etcd
+
+etcd 3.4 or later can grant the lease in place of voters. Two brokers are then enough, and
+several groups can share one etcd. The rest of docs/replication.md applies unchanged.
+
+  1. Run three members of etcd. Anyone who can write to etcd chooses the master, so protect
+     it, and give the brokers --lease-user-file, --lease-ca, --lease-cert and --lease-key.
+  2. Start the brokers without --voter. Name each member in --lease, and not a load balancer,
+     so that a broker can avoid a member that hangs. One broker gets --init for its first start:
+       warmlog serve /data/a --broker-id 1 --namesrv ns1:9876 --listen :10911 --ha :10912 \
+           --lease etcd://e1:2379,e2:2379,e3:2379 --init
+  3. Check the result with this command, and remove --init.
+
+While etcd elects its own leader, which takes 1 to 2 s, the master cannot renew its lease. That
+must take less than 0.7 of --lease-ttl (default 10s), so with 3s also lower etcd's
+--election-timeout. Before etcd 3.4.31 and 3.5.13, a stalled member can revoke the lease, which
+causes a needless fail-over. While etcd has no majority, no broker can be elected, but the
+master continues as long as its whole in-sync set follows it.
+
+Restoring etcd
+
+You need no backup of etcd, because the brokers can fill an empty one. They use a new etcd once
+it answers at more of the addresses in --lease than the old one does. If you restore fewer
+members than that, restart the brokers with only those addresses.
+
+With an empty etcd, the master stops accepting messages, and no broker is elected:
+
+  1. Start all brokers that still have their disks, without --init.
+  2. Force the promotion of any one. Only the messages that none of them has are lost:
+       warmlog promote --broker a:10911 --force
+  3. Wait until this command lists all brokers as in sync.
+
+If you restore a snapshot while all brokers run and reach each other, do nothing else. If a
+broker is down or cut off, the snapshot's old in-sync set could elect one that lacks messages:
+
+  1. Stop all brokers.
+  2. Restore each member (since etcd 3.5 with etcdutl), and start it on the new directory:
+       etcdctl snapshot restore snapshot.db --data-dir /data/etcd-restored
+  3. Delete the group's keys:
+       etcdctl del --prefix /warmlog/DefaultCluster/broker-a/
+  4. Continue with the steps for an empty etcd.`,
 		Example: `  warmlog cluster --lease raft://a:10913,b:10913,c:10913
   warmlog cluster --lease etcd://10.0.0.1:2379 --cluster DefaultCluster/broker-b --json`,
 		Args: cobra.NoArgs,

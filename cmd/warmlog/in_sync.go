@@ -25,9 +25,21 @@ it, and prints the state as status does. Sends pause while the slaves learn the 
 replaces the --in-sync of serve, also after a restart.
 
 Lower the number when a slave is lost for long, so that the master accepts messages again.
-With --until-in-sync the former number returns by itself, once so many slaves are in sync.
+With --until-in-sync the former number returns by itself, once so many slaves have kept up
+for --dead-after. The command without that flag ends such a temporary lowering.
 
-A slave refuses the command without --slave. Its number takes effect when it is promoted.
+The number belongs to the group, so a new master waits for as many slaves as the last one did.
+A higher --in-sync of that broker counts only if the number has not been changed since the
+broker first started with that flag.
+
+If a slave will have too few slaves of its own after its promotion, run the command with
+--slave at that slave shortly before you promote it, and do not restart it in between. Without
+--slave, a slave refuses the command.
+
+A slave that was down while you lowered the number still assumes that each message has the
+former number of copies. Let it follow the master before you promote it. Otherwise its
+promotion can lose acknowledged messages without asking for --force.
+
 With access control the user needs Get and Update on the cluster.`,
 		Example: `  warmlog in-sync 0 --until-in-sync --broker 127.0.0.1:10911
   warmlog in-sync 1 --broker 127.0.0.1:10911`,

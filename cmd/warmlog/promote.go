@@ -24,6 +24,18 @@ If the promotion could lose acknowledged messages, the command changes nothing a
 --force accepts that loss, which status then shows. With --lease a promotion needs --force,
 and a group without a master.
 
+Without --lease, the slave asks the brokers in --replica, and the slaves that the master has
+seen within an hour. It needs no --force if all of them answer. With --in-sync N, up to N
+brokers of the group may be silent, or unsure of their logs as after a power cut. Without
+--in-sync, the former master must answer, or else all other brokers. In the second case the
+messages that the former master has not sent yet are lost, even without --force.
+
+A former master that was down leads again until it reaches a broker that knows of the
+promotion. So start it only while the new master runs.
+
+At a master, --force gives up the acknowledged messages that only a former master has. Until
+then that broker keeps them and does not follow, and both report the conflict.
+
 With access control the user needs Get and Update on the cluster.`,
 		Example: `  warmlog promote --broker 127.0.0.1:10921
   warmlog promote --broker 127.0.0.1:10921 --force`,

@@ -19,7 +19,12 @@ for it, and a promotion no longer counts it, also after a restart or a fail-over
 
 The command loses no message. It needs as many other slaves as --in-sync demands, and refuses a
 node that has older messages than the others until you run give-up. A removed broker that
-starts again returns to the group.
+starts again returns to the group, and so does a new one with its name or address. Without
+--lease it follows only once all other brokers have learnt of its return. Until then its fault
+"refused" names the broker that you must start or remove.
+
+You can take the address out of --replica at any later time. If the broker has run a voter, also
+run warmlog voters remove. A group without a master cannot remove a node: force a promotion first.
 
 Run the command at the master. With access control it needs a super user.`,
 		Example: `  warmlog remove-node broker-2 --broker 127.0.0.1:10911

@@ -34,7 +34,44 @@ One member leads the voters, which has nothing to do with the master: see warmlo
 A voter that is no member is new, was removed, or has lost its state.
 
 The command needs the secret and the TLS of the brokers. The exit code is 0 if a voter
-answers. docs/voters.md shows how to add, replace, move and remove voters.`,
+answers. docs/replication.md#changing-the-voters shows how to add, replace and remove voters.
+
+A voter keeps its ID and its votes in the directory "voter" below --dir. It cannot see by
+itself that its volume was rolled back to a snapshot, and could then vote twice. So after a
+rollback, start it while the other voters run, which notice that, or empty the directory first.
+
+Moving a group to voters
+
+Two modes at once could each choose a master. So all brokers stop before the first one starts
+with its new flags, and sends pause for that time. All brokers need a release that has voters:
+see docs/upgrading.md. Give no broker --init: one with an empty directory would begin a new log.
+
+From a single broker or from static mode, without any loss:
+
+  1. Start the arbiter, if you need one.
+  2. Check with warmlog status at the master that all slaves are connected, because the first
+     election waits for each slave that the master knows. Stop the slaves, and then the master.
+  3. At each broker, replace --replica and --master-ha by --lease and --voter. Give the master
+     a --broker-id above 0 that no slave has. That turns its default name service off, so add
+     --name-service if clients use that one. New brokers get empty directories.
+  4. Start all brokers. The former master compares its log with the others, and is elected.
+  5. Wait until warmlog cluster lists all brokers as in sync.
+  6. A pair that had --in-sync 1 keeps that number, and would refuse sends after a fail-over.
+     To let one broker continue alone, drop the flag and run warmlog in-sync 0 at the master.
+
+From etcd, the voters do not learn the in-sync set, so you must force one promotion. It loses
+no message if you promote the last master:
+
+  1. Start the arbiter, if you need one.
+  2. Stop the slaves. Check with warmlog cluster that the remaining broker is the master, and
+     stop it, too.
+  3. Delete the group's keys, so that etcd cannot elect a broker that starts with its old flags:
+       etcdctl del --prefix /warmlog/DefaultCluster/broker-a/
+  4. At each broker, change --lease, add --voter, and remove the flags for etcd's user and
+     certificates. Start all brokers, and wait until warmlog voters shows all members.
+  5. Promote the last master. status reports a possible loss, as after each forced promotion:
+       warmlog promote --broker a:10911 --force
+  6. Wait until warmlog cluster lists all brokers as in sync.`,
 		Example: `  warmlog voters --lease raft://a:10913,b:10913,c:10913
   warmlog voters --lease raft://a:10913 --cluster Shop/shop-a --secret-file /etc/warmlog/secret --json`,
 		Args: cobra.NoArgs,
@@ -51,7 +88,7 @@ func (a *app) addVoter() *cobra.Command {
 		Use:   "add ADDRESS --lease raft://HOST:PORT,...",
 		Short: "Make a running voter a member",
 		Long: `add makes the voter at ADDRESS a member, and lists the voters. Start that voter first, with
-a --lease that names the present voters and itself. The master goes on meanwhile.`,
+a --lease that names the present voters and itself. The master keeps accepting messages.`,
 		Example: `  warmlog voters add d:10913 --lease raft://a:10913,b:10913,c:10913`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -75,7 +112,8 @@ func (a *app) removeVoter() *cobra.Command {
 		Short: "Take a voter out of the members",
 		Long: `remove ends the membership of a voter, which may be running or lost, and lists the voters.
 It refuses if the remaining members that answer would be no majority. The broker of that
-voter stays in its group, and can still be elected.`,
+voter stays in its group, and can still be elected. Afterwards restart that broker without
+--voter, or stop the arbiter.`,
 		Example: `  warmlog voters remove c:10913 --lease raft://a:10913,b:10913,c:10913`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -98,9 +136,23 @@ func (a *app) recoverVoters() *cobra.Command {
 That includes new voters with empty directories. It is for a majority that is lost for good,
 and refuses while a majority answers. It takes as long as a lease lasts.
 
-First make sure that the other voters and their brokers are stopped. If they are only cut
-off, they keep a master of their own. The remaining voters may also have an old in-sync
-set, and elect a broker that lacks acknowledged messages. --force accepts both risks.`,
+If the disks of the missing voters still exist, start those voters instead. Otherwise:
+
+  1. Make sure that the missing voters and their brokers are stopped. If they are only cut
+     off, they keep a master of their own, whose messages are lost later.
+  2. Start all brokers that still have their disks, and the new voters if you have them.
+  3. Run this command with --force. The voters that answer then elect a master.
+  4. If the master has too few slaves, lower their number with warmlog in-sync. If no broker
+     of the in-sync set is left, run warmlog promote --force at one of the others.
+  5. Make each voter that starts later a member with warmlog voters add. That includes a
+     former voter that returns, because it gives up its state.
+
+The command needs --force because the remaining voters may have missed the last change of
+the in-sync set. They can then elect a broker that lacks acknowledged messages.
+
+If all voters have lost their state, you do not need this command. They form a new group by
+themselves, but know no in-sync set. Start all brokers without --init, and run warmlog promote
+--force at one of them. Only the messages that none of the brokers has are lost.`,
 		Example: `  warmlog voters recover --force --lease raft://a:10913,b:10913,c:10913`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -17,7 +17,8 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
-// The tests of this file take the steps of docs/voters.md.
+// The tests of this file take the steps of docs/replication.md#changing-the-voters, and those in the help of
+// "voters" and "voters recover".
 
 func TestPairWithAnArbiterReplacesAKilledMaster(t *testing.T) {
 	long.Slow(t)

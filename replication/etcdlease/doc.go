@@ -35,5 +35,6 @@
 // # Lost data of etcd
 //
 // An etcd with an empty disk looks like a new cluster: no node leads until an operator names the first leader (with
-// [replication.Node.Promote]). docs/monitoring.md has the steps, also for an etcd that was restored from a backup.
+// [replication.Node.Promote]). "warmlog cluster --help" has the steps, also for an etcd that was restored from a
+// snapshot. Where they force a promotion, a program calls Promote with force.
 package etcdlease

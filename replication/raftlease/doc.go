@@ -42,6 +42,13 @@
 //	voter.go     the state of this process: which ID it has, and in which group
 //	session.go   Raft in one group; the expiry of terms
 //	machine.go   the replicated state
+//	members.go   how a voter gets its vote, also in place of a former member
+//	founding.go  how a group begins
+//	wire.go      the frames, and the proof of the secret
+//
+// A renewal passes through these parts in order. [Lease.Renew] asks the leader of the voters (book.ask), which appends
+// an entry to Raft's log (session.submit). Each voter notes when the entry has arrived, and saves its whole state in
+// place with one sync (layout.Mirrored). The leader ends the term a TTL after that arrival (session.expireTerms).
 //
 // # Locks
 //

@@ -30,7 +30,8 @@ type Options struct {
 	// more when the disk is full. Do not back it up: a voter does not trust a copy.
 	Dir string
 
-	// Cluster is the name of the group, as in [replication.Options]. Voters refuse those of another cluster.
+	// Cluster is the name of the group, as in [replication.Options]. Voters refuse those of another cluster. The
+	// default is "default", so the commands "warmlog voters", "cluster" and "arbiter" then need --cluster default.
 	Cluster string
 
 	// TTL is the time until another node can lead after this one has failed as the master; 0: 4 s. The minimum is 1 s.

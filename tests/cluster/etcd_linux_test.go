@@ -90,7 +90,7 @@ func startForRestore(t *testing.T) *cluster {
 	return c
 }
 
-// The tests of this file follow "Restoring etcd" in docs/monitoring.md.
+// The tests of this file follow the steps for restoring etcd in the help of "warmlog cluster".
 
 func TestRunningBrokersCorrectARestoredEtcd(t *testing.T) {
 	t.Parallel()

@@ -1,7 +1,11 @@
 // Package core decides which node of a replication group leads, and which records a node may remove.
 //
 // Invariant: a node begins an epoch only after a take-over has shown that its log has all confirmed records, or after
-// an operator has accepted the loss. The rule is in proof.go.
+// an operator has accepted the loss. The rule is in proof.go, and evidence.go decides whose log counts for it.
+//
+// A new epoch needs as many slaves as the last one, unless an operator lowers the number (acks.go, restore.go). If it
+// needs any, the new master hides the end of its log from consumers until it is sure that no later master can replace
+// those records: see safeEnd. Otherwise a consumer could process a message that the next fail-over removes.
 //
 // A [Core] has no goroutine, I/O or clock. Its driver calls [Core.Step] with each [Event], and executes the returned
 // actions in their order. Package replication drives it with a store, sockets and a lease, and package sim with a model
@@ -32,5 +36,6 @@
 // # The nodes of a group
 //
 // A take-over must count each other node once. identity.go tells a node that has a new name from a copy of its store,
-// and removal.go takes a node out of the count.
+// and removal.go takes a node out of the count. fence.go handles the terms that other nodes report, also for a master
+// that has forgotten its promotion. handover.go has the planned end of a leadership.
 package core
