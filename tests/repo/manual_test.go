@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -17,7 +18,7 @@ var markdownCode = regexp.MustCompile("(?ms)^```(\\w*)\n(.*?)^```$")
 func TestReadmeLinksEachPageOfTheManual(t *testing.T) {
 	readme := markdownProse(t, "README.md")
 	for _, page := range markdownPages(t) {
-		if filepath.Dir(page) == "docs" && !strings.Contains(readme, "]("+page+")") {
+		if strings.HasPrefix(page, "docs/") && !strings.Contains(readme, "]("+page+")") {
 			t.Errorf("README.md has no link to %s", page)
 		}
 	}
@@ -63,20 +64,23 @@ func markdownBlocks(t *testing.T, page string) (blocks []codeBlock) {
 	return blocks
 }
 
-// markdownPages returns the Markdown files of the repository, without those of downloaded dependencies.
-func markdownPages(t *testing.T) (pages []string) {
+// markdownPages returns the Markdown files of the repository.
+func markdownPages(t *testing.T) []string { return filesWithExtension(t, ".md") }
+
+// filesWithExtension returns files of the repository, without hidden directories and downloaded dependencies.
+func filesWithExtension(t *testing.T, extensions ...string) (files []string) {
 	storetest.Must(t, filepath.WalkDir(".", func(path string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
 		case entry.IsDir() && path != "." && (entry.Name()[0] == '.' || entry.Name() == "node_modules"):
 			return filepath.SkipDir
-		case filepath.Ext(path) == ".md":
-			pages = append(pages, path)
+		case !entry.IsDir() && slices.Contains(extensions, filepath.Ext(path)):
+			files = append(files, path)
 		}
 		return nil
 	}))
-	return pages
+	return files
 }
 
 // markdownProse returns the text of a page without its fenced code.

@@ -55,7 +55,7 @@ func snippets(t *testing.T) (all []snippet) {
 		return found
 	}
 	for _, page := range markdownPages(t) {
-		isManual := filepath.Dir(page) == "docs" || filepath.Base(page) == "README.md"
+		isManual := strings.HasPrefix(page, "docs/") || filepath.Base(page) == "README.md"
 		if isManual && page != "docs/tutorial.md" && isInRootModule(page) {
 			all = append(all, read(page, goFence, 1)...)
 		}
