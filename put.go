@@ -58,11 +58,20 @@ type PutOptions struct {
 // fail-over or [ErrFailed] keeps all or none. Together the messages must be smaller than a segment. If one is refused,
 // none is appended. With [Options].Deduplication, the duplicates among them are left out: see [Appended].Duplicate.
 //
+// If a crash or a promotion leaves a part of a batch, the store moves that part to warmlog/quarantine. The atomicity
+// has three limits:
+//
+//   - Retention can delete the first messages of a batch before the last ones.
+//   - A corrupt record is skipped, and the rest of its batch stays. A power cut can have the same effect on a batch
+//     before the last segment, but only if the file warmlog/state is lost, too.
+//   - RocketMQ does not know which records belong together ([message.View.BatchContinues]). It can show a part of a
+//     batch, and keep that part after a crash.
+//
 // After an error the messages may be stored in two cases:
 //
 //   - After [ErrFailed] they may be in the log, even without places: their sync can fail after the write.
 //   - If another error comes with places, the messages are in the log, and can still become durable and visible. Only
-//     the wait has failed: ctx has ended, or too few replicas have confirmed them. No read or search finds them yet.
+//     the wait has failed: ctx has ended, or too few replicas have confirmed them. Readers may not find them yet.
 //
 // To retry safely, give the batch or each message a UniqueKey, or set ExpectedEnd: see docs/exactly-once.md. After all
 // other errors, such as [ErrInvalid], [ErrConflict], [ErrMoved], [ErrNoSpace], [ErrBusy], [ErrRole] and [ErrClosed],

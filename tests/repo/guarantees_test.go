@@ -15,11 +15,7 @@ import (
 	"testing"
 )
 
-const (
-	guaranteesPage = "docs/guarantees.md"
-	// unguardedLabel is the footnote of a promise without a guard. Such a cell must also say "no test" to the reader.
-	unguardedLabel = "none"
-)
+const guaranteesPage = "docs/guarantees.md"
 
 var (
 	footnoteMark       = regexp.MustCompile(`\[\^([\w-]+)\]`)
@@ -44,8 +40,7 @@ func TestWrongGuardsOfGuaranteesAreFound(t *testing.T) {
 		"goal":               {"Kept.[^a]", "Rule [same-topics](../tests/sim/rules_test.go)", ""},
 		"no footnote":        {"Kept.[^a] | Kept.", test, "names no guard"},
 		"undefined footnote": {"Kept.[^a][^b]", test, "[^b] is not defined"},
-		"unused footnote":    {"Kept (no test).[^none]", test, "no cell uses [^a]"},
-		"hidden gap":         {"Kept.[^a] | Kept.[^none]", test, `must say "no test"`},
+		"unused footnote":    {"Kept.[^b]", test, "no cell uses [^a]"},
 		"no link":            {"Kept.[^a]", "Some test.", "is no link"},
 		"wrong test":         {"Kept.[^a]", strings.Replace(test, "Keeps", "Loses", 1), "has no test"},
 		"helper":             {"Kept.[^a]", "[killOnce](../tests/crash/kill_test.go)", "has no test"},
@@ -55,7 +50,7 @@ func TestWrongGuardsOfGuaranteesAreFound(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			page := fmt.Sprintf("| operation | crash |\n| --- | --- |\n| Append | %s |\n\n", row.cell) +
-				"[^none]: No test.\n[^a]: " + row.guard + "\n"
+				"[^a]: " + row.guard + "\n"
 			got := strings.Join(guaranteeProblems(page), "\n")
 			if !strings.Contains(got, row.want) || (got == "") != (row.want == "") {
 				t.Errorf("the problems are %q, want %q", got, row.want)
@@ -88,12 +83,8 @@ func guaranteeProblems(page string) (problems []string) {
 			if _, isDefined := footnotes[label]; !isDefined {
 				report("%s: [^%s] is not defined", p.operation, label)
 			}
-			if label == unguardedLabel && !strings.Contains(p.text, "no test") {
-				report(`%s: %q must say "no test"`, p.operation, p.text)
-			}
 		}
 	}
-	delete(footnotes, unguardedLabel)
 	for _, label := range slices.Sorted(maps.Keys(footnotes)) {
 		if !isUsed[label] {
 			report("no cell uses [^%s]", label)
