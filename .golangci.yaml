@@ -1,5 +1,9 @@
 # The linter checks the lines that are new since the release 34fa308, tests included. ./check --lint runs it.
 # vet and staticcheck, which also finds unused code, are not enabled here: ./check runs them on all lines.
+#
+# A changed line counts as new. A line that was moved to another file does not, if git blame -C follows it: add the new
+# file to git. Check every error, or assign it to _ where it is of no use. Silence a wrong finding of these linters with
+# "//nolint:NAME // reason", and one of staticcheck with "//lint:ignore CODE reason".
 version: "2"
 
 linters:

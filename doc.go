@@ -16,8 +16,8 @@
 //   - Inspecting, verifying, repairing or comparing stores: [github.com/warmlog/warmlog/offline].
 //   - Health checks, metrics and a status page: [github.com/warmlog/warmlog/metrics].
 //
-// The manual is in the directory docs of the repository. tutorial.md builds a small broker, concepts.md explains
-// the terms, and store.md this package.
+// The manual is in the repository. docs/tutorial.md builds a small broker, docs/concepts.md explains the terms,
+// docs/store.md describes this package, and docs/guarantees.md says what a message survives.
 //
 // # A store
 //
@@ -77,6 +77,12 @@
 //
 // # Callbacks
 //
-// Events.Failed, Options.Clock, Filter.MatchEntry, an [Observer] and the handler of Options.Logger can run while the
-// store holds locks. They must neither block nor call the store. ARCHITECTURE.md has the rules for all callbacks.
+// What a callback may do depends on the locks that the store holds while it runs:
+//
+//   - Events.Failed, Options.Clock, Filter.MatchEntry, the methods of an [Observer] and the function admit of
+//     [Replica.SetReplicas] can run with any lock held. They must neither block nor call the store. The same holds for
+//     the handler of Options.Logger, except that it may call [Store.Stats].
+//   - Retention holds its own lock while it waits for Retention.Readers, the events of expiry and the function of
+//     [Replica.SetCompactor]. They may call the store, except for [Store.Retain] and [Store.FlushArchive].
+//   - Events.Deleted, Events.Closing and the callbacks of [Store.PutAsync] and [Store.Register] run without a lock.
 package warmlog

@@ -5,6 +5,24 @@ import (
 	"sync/atomic"
 )
 
+// The locks of a store are taken in this order:
+//
+//  1. retention.Manager.mu, for a whole run of retention.
+//  2. gate.slow. Store.Checkpoint, the end of a deletion and each step of retention hold it for reading.
+//  3. One of: health.Monitor.measureMu; retention.Manager.doubtMu and then writtenTrims.mu; the lock of a scheduler and
+//     then that of its journal, which deletions take, too.
+//  4. gate.using, which appends hold for reading.
+//  5. One of: work.Ledger.mu; checkpoint.Writer.mu and then Writer.flushing. Writer.mu is held during a checkpoint and
+//     a truncation. Retention also takes Writer.flushing alone.
+//  6. The locks of the packages dispatch, indexer, commitlog, consumequeue and tombstone, as their comments describe.
+//     An append with a unique key holds dedup.Window.mu around those of commitlog.
+//  7. One of: dispatch.Dispatcher.listMu, acks.mu, Store.backgroundMu, and the locks of package health, the timeline,
+//     the log, the waiters, the disk scheduler and the state file.
+//
+// The packages statelog and archiver describe their own locks. A pull takes none of the above if its queue has messages
+// and its files are mapped. At the end of a queue it writes buffered appends and dispatches the rest of the log, with
+// the locks from dispatch.Dispatcher.mu on. The comment of this package says which callbacks run with locks held.
+
 // cacheLine is the size of a cache line in bytes, on the processors with the largest ones.
 const cacheLine = 128
 
@@ -22,7 +40,8 @@ type gate struct {
 
 	// Each append writes to using, and each pull reads closed. They must not share a cache line.
 	_ [cacheLine]byte
-	// using is held for reading by each append. ARCHITECTURE.md lists the calls that lock it for writing.
+	// using is held for reading by each append. Close, SetRole, SetRetention, repairs, and the methods of Replica that
+	// truncate the log or set its segment size lock slow and then using for writing.
 	using sync.RWMutex
 }
 

@@ -70,7 +70,23 @@ func OpenContext(ctx context.Context, dir string, o Options) (*Store, error) {
 	return s, nil
 }
 
-// open opens the store in an existing directory. ARCHITECTURE.md describes the steps.
+// open opens the store in an existing directory, in these steps:
+//
+//  1. Refuse the format of a later release, and unsupported features of RocketMQ, before any file changes.
+//  2. Take the write lock, call Events.Locked, and open the state file. Complete an interrupted StartOver.
+//  3. List segments and queues. Note unexpected files and missing segments, and remove the files of deleted queues.
+//  4. Make a plan from the state file, the queue table and the end of the log. The state file is trusted only if it
+//     matches RocketMQ's checkpoint file, because otherwise a RocketMQ broker has written the store since. A log that
+//     ends before the position in the state file is ErrLogMissing.
+//  5. Add the keys that the index lacks before the last checkpoint, and dispatch the log from there on. Without a valid
+//     state file, begin at a segment near the end (Options.CheckBytes). A replay that begins before the last checkpoint
+//     takes the numbering of the queues, and the queues that have lost their files, from that checkpoint's table.
+//  6. Move the bytes after the end of the log to quarantine, and open the log for appends. Complete an interrupted
+//     truncation, and write a checkpoint if the next Open depends on it. With deduplication, read the unique keys in
+//     its window.
+//
+// Package recovery has the rules of steps 3 to 6. A read-only store skips steps 2 and 6, and changes no file in the
+// others. The files of a queue are read at its first use.
 func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 	s := &Store{options: o, paths: layout.Store(dir), cache: mapfile.NewCache(mapfile.DefaultLimit())}
 	s.readOnly = o.ReadOnly

@@ -15,7 +15,7 @@ import (
 	"github.com/warmlog/warmlog/replication"
 )
 
-// The operator does what docs/monitoring.md and docs/replication.md tell an operator to do.
+// The operator does what docs/backup.md and docs/replication.md tell an operator to do.
 
 // command runs a command of the operator at a node, if that runs.
 func (m *machine) command(name string, do request) error {

@@ -1,4 +1,7 @@
-// Package parts gives the packages above the store access to parts that the store does not export.
+// Package parts gives the packages above the store access to parts that the store does not export. The public
+// API has only what any broker needs, because an exported name stays for ever. What only the broker of this module
+// needs belongs here, such as a write with a work.Class, which says which disk space it may use and whether it waits
+// for replicas.
 package parts
 
 import (

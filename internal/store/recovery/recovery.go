@@ -7,6 +7,9 @@
 // In a writable store, [Prepare] precedes them, and [Commit] follows once the appender is open. The package keeps no
 // state after that.
 //
+// plan.go decides which files to trust. scan.go finds the end of the log after a crash, with the help of tail.go in
+// package segments. loss.go and absent.go decide when a log counts as lost, and not as new or deleted by retention.
+//
 // Invariant: no record below the durable offset is dropped. An invalid one there is corrupt and is skipped. Only above
 // that offset does an invalid record end the log, and the bytes after the end go to quarantine. The exception is a
 // batch that lacks its last record: a master's log ends before it, and a slave hides it.

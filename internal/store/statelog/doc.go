@@ -14,4 +14,17 @@
 // Invariant: after [Reader.CatchUp], a state has all confirmed records that are intact, and none of a truncated log.
 //
 // Reader.mu is held while the methods of its state run, and is locked before the locks of the store.
+//
+// # Adding a state
+//
+// A new state needs a queue of its own in internal/store/work/cost.go, and a [State] like the one in
+// internal/store/trim/file.go. Choose this package if a change must be confirmed like a message, and be taken back with
+// its epoch. Such a change needs a master, but keeps no segment, because the snapshot replaces its record. There are
+// two other places for state that nodes share:
+//
+//   - The journal of package schedule is for state that must change atomically with a message, such as a timer or a
+//     receipt. It has no snapshot file, so it keeps segments, and is copied forward as retention proceeds.
+//   - A document of package replication is for state that any node may change, and whose loss is harmless or made up
+//     for, such as plain commits and the addresses of nodes. It has no order with the log, and only a flush of the
+//     whole table confirms it.
 package statelog

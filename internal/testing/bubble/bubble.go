@@ -13,7 +13,11 @@
 // time, so a busy machine causes no timeout. A test keeps the default timeouts, may sleep, and can assert on durations.
 //
 // The clock stands still while a goroutine waits for a mutex or a real socket, or loops without a pause. If that
-// goroutine depends on a timer, the test hangs. A goroutine that is left at the end fails the test.
+// goroutine depends on a timer, the test hangs. So code that holds a lock during a network call or a timer uses
+// wake.Mutex. If a test hangs, look for sync.Mutex.Lock in the stacks that go test -timeout prints. A goroutine that is
+// left at the end fails the test.
+//
+// A test stays in real time if sockets, kills or file systems are its subject.
 package bubble
 
 import (

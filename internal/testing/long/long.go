@@ -9,6 +9,13 @@
 //
 // ./check sets the variable to long, and its options --strict and --full set it to their names. The cache of go test
 // knows which variables a test has read, so a result with skipped tests is not reused for a run that asks for them.
+// This command runs one test that is marked with Full:
+//
+//	WARMLOG_TESTS=full go test ./replication -run TestPlantedBugs
+//
+// ./check groups skipped tests by their message, up to its first colon. So a test that skips itself for another reason
+// says what the machine lacks, as in "needs root" or "needs etcd in PATH: details". A test that no machine runs, such
+// as the body of a child process, says "skipped by design: reason", and is not listed.
 package long
 
 import (

@@ -9,6 +9,15 @@
 //
 // The rules of safety in oracle.go are checked after each step. A record stands for its bytes, and takes one unit of
 // the physical offset.
+//
+// ./check runs 2,500 histories, and ./check --full 10,000 more. A failure names its seed. These commands run more, and
+// repeat one:
+//
+//	go test ./replication/internal/sim -run TestHistories -timeout 0 -sim.histories 1000000
+//	go test ./replication/internal/sim -run TestHistories -sim.trace -sim.seed 42
+//
+// Most guards of the core are backed by another one, so no history fails if one is missing. A new guard therefore also
+// needs a scripted test in the core. Command mutation finds the guards that lack one.
 package sim
 
 import (

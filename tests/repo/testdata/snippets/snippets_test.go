@@ -1,5 +1,12 @@
 // Package snippets has the surroundings of the manual's fragments of Go code. TestSnippetsOfTheManualRun in tests/repo
 // appends each fragment to this file as a function, so a fragment can use the imports and variables here.
+//
+//	go test ./tests/repo -run OfTheManualRun
+//
+// A fragment is the body of a function that returns an error. It fails if it assigns an error to err, or if one of its
+// loops or functions never runs. If it needs further data or has an expected output, give it a row in details. A
+// fragment that waits ends with ctx, in simulated time. The network of its nodes is in memory, and it must open no
+// other connection. A whole program needs a row in programOutputs of tests/repo instead.
 package snippets
 
 import (
