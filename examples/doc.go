@@ -3,4 +3,12 @@
 // To append exactly once, begin with eventstore or stream, and to consume exactly once with pipeline. To write a
 // broker, begin with docs/tutorial.md. httpbroker has a protocol of its own, whose clients go to the slave for a
 // backlog. redis, a module of its own, has a protocol whose clients stay at the master.
+//
+// The other programs each show one task:
+//
+//   - queue is a work queue over HTTP.
+//   - resume is a reader of a bare store that continues after a restart.
+//   - shipper follows the log of a running broker.
+//   - replicated is a replicated log without consumer groups.
+//   - custombroker adds its own permissions and requests to the broker for RocketMQ's clients.
 package examples

@@ -114,6 +114,9 @@ func (n *Node) Ready(ctx context.Context) error { return n.lifecycle.AwaitAppend
 // it does nothing at a master. The former master becomes a slave as soon as it reaches a node that knows of the
 // promotion, whatever its options say. [replication.Node.Promote] describes what it does until then, when a promotion
 // fails, and the effect of force.
+//
+// A slave that has missed a fail-over and then started over cannot check the offsets from before that fail-over. It
+// sets them to 0 until it has its master's table. If it is promoted in that moment, these groups get messages again.
 func (n *Node) Promote(ctx context.Context, force bool) error { return n.lifecycle.Promote(ctx, force) }
 
 // SetAcks changes the number of slaves that must have a message. The number belongs to the group, so a promoted slave
