@@ -38,6 +38,10 @@ type Deduplication struct {
 	// Window is the time for which a key is remembered, by Options.Clock. Make it longer than producers retry. Open
 	// reads the part of the log that lies within it. 0: off.
 	//
+	// Open needs the records to find the keys again. So a segment within the window stays although all its messages
+	// were trimmed or deleted, even on a full disk. The store remembers the window, so this also holds while a tool
+	// opens it without the option. The limits of [Retention] delete such a segment all the same.
+	//
 	// A slave notes the keys as it copies them, so a promotion reads nothing. The clocks of the nodes need not agree: a
 	// slave dates the newest copied message by its arrival, and earlier ones by their distance to that one. A key can
 	// stay taken for longer than the window at a slave whose clock is behind, or that has copied it late. If a node's

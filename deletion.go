@@ -40,8 +40,7 @@ func (s *Store) Deletions() []Deletion { return s.tombstones.Written().List() }
 // The deletion is a record in the log, like a [Store.Trim], so a crash or a fail-over keeps all of it or none.
 // DeleteTopic returns once that record is on disk, and as many replicas have it as an append needs. It fails like an
 // append if there are too few, but works on a full disk. After an error of the wait the deletion can still take effect,
-// at its place in the log.
-// Messages that were appended after that place stay.
+// at its place in the log. Messages that were appended after that place stay.
 //
 // On a full disk, the store has space to delete each queue with messages or waiting work once. Deletions that free
 // nothing share their space with the trims that free nothing, and fail with [ErrNoSpace] after a few hundred.

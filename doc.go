@@ -82,7 +82,8 @@
 //   - Events.Failed, Options.Clock, Filter.MatchEntry, the methods of an [Observer] and the function admit of
 //     [Replica.SetReplicas] can run with any lock held. They must neither block nor call the store. The same holds for
 //     the handler of Options.Logger, except that it may call [Store.Stats].
-//   - Retention holds its own lock while it waits for Retention.Readers, the events of expiry and the function of
-//     [Replica.SetCompactor]. They may call the store, except for [Store.Retain] and [Store.FlushArchive].
+//   - Retention holds its own lock while it waits for Retention.Readers, the function of [Replica.SetCompactor], and
+//     the events Expiring, Expired, UnreadExpiring and UnreadExpired. They may call the store, except for
+//     [Store.Retain] and [Store.FlushArchive], which would wait for that lock.
 //   - Events.Deleted, Events.Closing and the callbacks of [Store.PutAsync] and [Store.Register] run without a lock.
 package warmlog

@@ -39,8 +39,9 @@ var (
 	// value and the share of the stores. Nothing has changed; try again after closing files or raising the
 	// limit.
 	//
-	// Each segment and each queue file that is in use takes one descriptor and one mapping. Stores keep at most half
-	// as many files open as the lower of the two limits allows, and leave the rest to the program.
+	// Each segment and each queue file that is in use takes one descriptor and one mapping. A store keeps at most half
+	// as many files open as the lower of the two limits allows. Each store counts only its own files, so several stores
+	// in one process can reach the limit together.
 	ErrLimit = mapfile.ErrLimit
 
 	// ErrUnknownQueue: the store has no such queue.
@@ -74,8 +75,15 @@ var (
 	// ErrNoSpace: the disk has no space for the message, or no inodes for the files of its queue. Nothing was written.
 	// Appends succeed again as soon as there is space: see docs/retention.md#when-the-disk-is-full.
 	//
+	// A store with a node or a scheduler refuses producers before the disk is full, so that the writers which drain it
+	// can go on. Producers leave the size of the waiting messages, a margin, and one segment for the results of
+	// consumers. The margin is a 64th of the disk, at most 256 MiB, and the space for that segment at most a sixteenth.
+	// New timers, delayed messages and transactions are refused one margin earlier. Producers leave less if they could
+	// not reach a limit of [Retention] otherwise, and at a node without a scheduler at most twice the size of the log.
+	//
 	// When inodes run short, new queues are refused first. They leave an eighth of the inodes, at most 1,024, to the
-	// existing queues. A store without a node or scheduler leaves up to 1 MiB of the disk to the program.
+	// existing queues. Inodes are not counted where the file system reports no limit of them, as on btrfs and CephFS.
+	// A store without a node or scheduler leaves up to 1 MiB of the disk to the program.
 	ErrNoSpace = commitlog.ErrNoSpace
 
 	// ErrBusy: the log has more unsynced bytes than Options.MaxUnsynced, or too many queue entries wait for a

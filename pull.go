@@ -28,7 +28,8 @@ import (
 // generation of their last pull: reuse one of them. An offset outside of that pull is taken literally. For a position
 // that outlasts the process, see [Position].
 //
-// Give each reader its own batch. A shared one can make a reader repeat messages after a deletion.
+// Give each reader its own batch. A shared one can have the generation of another reader's pull, and then makes this
+// reader repeat messages after a deletion.
 //
 // A master moves an offset beyond the end of the queue to that end, or to 0 if the offset can be from before a deletion
 // of the queue. A slave waits for it. If a slave reports Lost, its master may still have the messages.

@@ -75,7 +75,8 @@ type Retention struct {
 	// slave has no space to copy the log, that store returns to MaxBytes at once.
 	//
 	// For this rule, the messages of a topic without known groups count as unread while no producer appends. All
-	// messages count as unread while the store may have work queues and no scheduler is open.
+	// messages count as unread while the store may have work queues and no scheduler is open. A slave applies the same
+	// rules to its own log.
 	MaxBytes int64
 	// WarnAbove sets the condition [DiskWarning] while a file system of the store is fuller than this percentage. 0:
 	// never.
@@ -112,8 +113,7 @@ type Retention struct {
 	// A group of one queue counts for all queues of the topic: where it is not returned, it has read nothing. Return
 	// math.MaxInt64 for a queue that the group will never read.
 	//
-	// A check of retention holds its lock while it waits for the function. So the function may call the store, except
-	// for [Store.Retain] and [Store.FlushArchive], which would wait for that lock.
+	// The section Callbacks of the package comment says which methods of the store the function may call.
 	Readers func(topic string, queueID int32) iter.Seq2[string, int64]
 	// Interval is the time between checks of the ages, MaxBytes and TrimConsumed. 0: 10 s. File systems are measured
 	// every second or more often.
@@ -357,8 +357,7 @@ func (r Replica) SetHeadroom(bytes int64) {
 
 // SetCompactor sets the function that raises the keep point of [JournalTopic], or removes it with nil. A master's
 // retention calls it with the end of a segment that it would delete, and with 0 in each run. forced is set if the
-// segment has not reached its age. The function may call the store, except for [Store.Retain] and [Store.FlushArchive],
-// because retention holds its lock while it waits for the function.
+// segment has not reached its age. The section Callbacks of the package comment says what the function may call.
 func (r Replica) SetCompactor(f func(ctx context.Context, below int64, forced bool) error) error {
 	switch {
 	case r.readOnly:

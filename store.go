@@ -42,6 +42,30 @@ import (
 	"github.com/warmlog/warmlog/pagecache"
 )
 
+// A Store appends, pulls, reads and searches itself, in files that are named after these paths: open*.go, append*.go
+// and put*.go, get.go and pull.go, follow*.go, read*.go, search*.go, replica*.go and so on. Its other state belongs to
+// packages in internal/store. These are the main ones, and none of them imports one that comes later in the list:
+//
+//	health      the conditions, the failure of the store, and the measurement of disks
+//	segments    file operations on the log outside of appends
+//	work        the records and the disk space that accepted work needs
+//	tombstone   the deleted queues
+//	indexer     the keys in memory, and their way into the index
+//	dispatch    the queues, and the offset up to which they have the log's records
+//	checkpoint  the state file, the queue tables, and the syncs in the background
+//	recovery    the rules and steps of Open
+//	record      the reader of single records, which rebuilds entries and waits for repairs
+//	statelog    the reader of the records that nodes must agree on
+//	trim        the trim points of the queues
+//	sources     the archive and the nodes with older messages
+//	view        what readers see of a queue
+//	history     the questions about older messages that a source has to answer
+//	age         how old a place in the log is, whatever the clock has done
+//	retention   the limits, the expiry of messages, and the deletion of segments
+//	repair      the replacement of corrupt records by the bytes of a replica
+//	archiver    uploads and expiry at a master, and the archive as a source
+//	dedup       the unique keys of the newest records
+
 // Store is an open store. Its methods may be called concurrently. The overview of the package names the call for each
 // common task. These are all methods, by purpose:
 //

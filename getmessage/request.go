@@ -32,7 +32,8 @@ type Request struct {
 	// decoder that trusts their lengths. A Filter implies it.
 	CheckAll bool
 	// Verify also compares the checksums of resident records, except for those that this process has written within
-	// the last 0.3 s. Records from disk are always verified. It implies CheckAll.
+	// the last 0.3 s. Records from disk are always verified. It implies CheckAll. Package node, work queues and the
+	// broker set it for the pulls of their consumers.
 	Verify bool
 
 	//lint:ignore U1000 package generation uses it
@@ -52,8 +53,9 @@ type mark = generation.RequestMark
 // requested message. On disk and at a slave, such a batch also ends once it has passed so many records of other queues
 // that their readers could no longer share its reads.
 //
-// If both disk limits of a store are 0, records that were read ahead count as resident here.
-// See [Reader.IncludeLoaded].
+// If both disk limits of a store are 0, records that were read ahead count as resident here: see
+// [Reader.IncludeLoaded]. If you set one of them, or choose the policy [Distance], the disk limits apply to every pull
+// from disk, as in RocketMQ.
 type Limits struct {
 	MemoryBytes    int64 // of records that are resident; 0: 262144
 	MemoryMessages int   // number of resident records; 0: 32

@@ -80,7 +80,8 @@ func checkPosition(p offsets.Position, offset int64) error {
 // This section concerns only consumers that use neither Consume nor Pull. Each new epoch counts as a move for them,
 // even if it has lost nothing, because the node cannot know how far a consumer has read at the former master. The first
 // ignored commit after a fail-over returns nil, because it may be that of a consumer which last pulled there. So does
-// an ignored commit beyond the end of the queue. Apart from the case below, the others return the MovedError.
+// an ignored commit beyond the end of the queue. The other ignored commits return the MovedError, except during the
+// two minutes that are described below.
 //
 // If a request to the store names its Group, the node sees exactly where the consumer reads. FollowFrom, Messages and
 // the readers of the log name no group. For them the node notes which messages it has given to any reader without a

@@ -13,7 +13,8 @@ type Options struct {
 	// ClientAddress is where clients reach this node, in a form that they understand. The other nodes name it in their
 	// answers. It is required unless the node is alone.
 	ClientAddress string
-	// Zone is the location of this node. Consumers prefer a slave in their own zone: see [PullRequest].
+	// Zone is the location of this node. Consumers prefer a slave in their own zone: see [PullRequest]. A master that
+	// fetches a backlog for its readers prefers a slave in this zone.
 	Zone string
 	// NoSlaveRead keeps consumers at the master, and refuses their pulls while this node is a slave.
 	NoSlaveRead bool

@@ -17,7 +17,8 @@ import (
 //   - That is the size if the other node has a limit of size, and either has no MaxAge or has filled half of that size.
 //     The size is Retention.MaxBytes, or the share of the disk in Retention.DeleteAbove. A source has no limit of size,
 //     or one that is at least twice as large, and larger by more than two segments.
-//   - Otherwise it is the age. A source has no MaxAge, or one that is at least twice as long.
+//   - Otherwise it is the age. A source has no MaxAge, or one that is at least twice as long. If the other node has
+//     neither limit, nothing ends its log, and no node keeps more.
 //
 // So nodes with about the same limits are no sources. A master without MaxAge and a slave with a large disk and a
 // MaxAge can both be sources, each by one of the rules. That delays no reader, because readers wait only for a source

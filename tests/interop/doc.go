@@ -16,8 +16,8 @@
 //
 //	./run -run '^$' -bench RollingRestart
 //
-// TestGroupsAreAddedAndRemovedUnderLoad runs the commands of docs/broker/scaling.md. BenchmarkScaling does so with clients
-// that refresh their routes every 30 s, which takes minutes.
+// TestGroupsAreAddedAndRemovedUnderLoad runs the commands of docs/broker/scaling.md. BenchmarkScaling does so with
+// clients that refresh their routes every 30 s, which takes minutes.
 //
 // grpc/run runs TestProxy: the gRPC clients for Java, Node.js and Python use the broker through RocketMQ's proxy. ./run skips
 // it, because it needs downloads from Maven, npm and PyPI.

@@ -34,9 +34,8 @@
 // its row of the table from its caller: see trim_records.go in the root, and space.go in schedule/journal. The rules
 // for results are in drain.go, front.go and slave.go, and their second attempt is in the root's append_drain.go.
 //
-// A new kind of work that must outlast retention needs a [Holder], like the one in schedule/levelcopies.go. A new state
-// that nodes must agree on needs a queue of the journal's topic in cost.go, and a statelog.State like that of package
-// trim. A property that is added to an accepted message may not fit: properties.go decides what the copy gives up.
+// A new kind of work that must outlast retention needs a [Holder], like the one in schedule/levelcopies.go. The copy of
+// an accepted message gets further properties, which may not fit: properties.go decides what the copy then gives up.
 //
 // Invariant: a waiting message is admitted only if the disk has the space to deliver all of them. Other appends leave
 // that space, unless retention frees the disk: see room.go. It is counted, so another process can take it. Only the

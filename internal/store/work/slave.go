@@ -9,7 +9,9 @@ import (
 // A slave whose disk is smaller than that of its master is full first. If appends wait for it, only consumers can free
 // it, and it must store their results before that. So it leaves the drain, too. A slave cannot skip a record: it takes
 // those of producers from the drain if a record of a consumer follows in the same frame.
-// A slave that is further behind, or has no space for the records in between, may need an operator to free its disk.
+//
+// So consumers can free only a slave that is less than a frame behind. If the next record of a consumer comes later, or
+// the records before it do not fit, an operator may have to free some of the slave's disk.
 //
 // A master that has space refuses no results of later segments. Those of other consumers can therefore use up the drain
 // of the slave, which is why a slave should have a disk as large as that of its master.
