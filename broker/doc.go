@@ -37,17 +37,18 @@
 // A broker whose master is a RocketMQ broker refuses sends instead. Each forwarded client takes up to two connections
 // at the master, one for sends and one for pops. A pop that waits at a master which hands over ends without messages.
 //
-// A slave that cannot serve a pull returns the consumer to the master, instead of answering with an error.
-// Answers of [Options].Wrap are not changed. That includes a pull whose read takes more than 5 s. The rule "able" of
-// [Options].Rules turns these returns on.
+// While there is no master, consumers that pull continue at a slave, even those that lock their queues to keep the
+// order. The offsets that they commit there reach the master when it returns.
 //
-// If the whole process of a slave hangs, clients stay there until it leaves their route. So a slave registers for only
-// three times [Options].DeadAfter, and at least 4 s. Name servers of RocketMQ 4.9 ignore that time, so there the master
-// removes a slave that it has lost. A healthy slave that has lost its master is then missing for a moment.
+// If a slave cannot serve a pull, or its read takes more than 5 s, it sends the consumer to the master instead of
+// answering with an error. That needs the rule "able" of [Options].Rules, which is on by default. Answers of
+// [Options].Wrap are not changed. A slave whose whole process hangs cannot answer at all, so its consumers stay until
+// it leaves their route: see [Options].DeadAfter, and frozen.go in internal/cluster.
 //
-// A slave can be the only source of old messages: see docs/history.md#sources. While it is absent, the broker refuses
-// a search, reset or trim by time that needs it within 2 s, because clients give up after 3 s. A consumer that returns
-// such a message for a retry gets no answer for up to 40 s, so that its client keeps the message.
+// A slave can be the only source of old messages: see docs/history.md#sources. If it is absent, a search, reset or trim
+// by time that needs it waits for only 2 s and is then refused, because clients give up after 3 s. A consumer that
+// returns such a message for a retry gets no answer for up to 40 s. RocketMQ's Go client would take any answer for a
+// success, and drop the message.
 //
 // # Messages that wait
 //

@@ -47,7 +47,7 @@ type Options struct {
 	Init  bool
 	// DeadAfter is how long another broker may be silent, or a slave of the in-sync set behind, before this broker
 	// continues without it; 0: 5 s. See [replication.Options]. A slave that is frozen leaves the routes after three
-	// times as long.
+	// times as long, but not before 4 s. Clients notice that when they next ask for their routes, within 30 s.
 	DeadAfter time.Duration
 
 	Security replication.Security // of the connections between brokers
@@ -74,7 +74,9 @@ type Options struct {
 	// MaxUnacked limits the popped messages of one group in one queue that are not acknowledged. At the limit, pops
 	// get only those. Each takes about 100 bytes of memory. 0: 1,000,000.
 	MaxUnacked int
-	// Remoting has the limits and the certificate for clients. The broker sets Handler, Closed and Logger.
+	// Remoting has the limits and the certificate for clients. The broker sets Handler, Closed and Logger. MaxMemory
+	// must be at least four times the largest body plus 1 MiB, or such a message can cost its producer the connection.
+	// Open only warns of a lower value, whereas warmlog serve raises it.
 	Remoting remoting.Options
 
 	// Wrap returns the handler of all requests, for permissions and request codes of your own. The handler answers a

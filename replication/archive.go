@@ -5,7 +5,8 @@ import "errors"
 // RocketMQ and releases up to 0.5 know no archive. As a master, such a node would delete segments before their upload,
 // and move consumers past the archived messages. So it must not get a log that has an archive:
 //
-//   - A master refuses it as a slave as soon as it has a bucket, because the first record can follow at any time.
+//   - A master refuses it as a slave as soon as it has a bucket, because the first record can follow at any time. With
+//     a lease, the refused node therefore leaves the in-sync set before that record is confirmed, and is not elected.
 //   - A node whose log has an archive refuses its requests, and does not follow it. Only if it has begun a later epoch
 //     by force, its report counts, because the group would have two masters otherwise.
 //

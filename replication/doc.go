@@ -45,9 +45,9 @@
 // only if it comes from a node that can vouch for its log, which means that the log cannot have lost its end:
 //
 //   - A node vouches at once if it has kept running, or if it was closed and its file system has stayed mounted.
-//   - A node that was closed otherwise, that has the durability Flushed, or that was killed while its file system
-//     stayed mounted probably has its whole log. It vouches after the others have had 1.5 times Options.DeadAfter to
-//     answer, or when an operator asks for a promotion.
+//   - A node probably has its whole log if it was closed but cannot show that its file system has stayed mounted, if
+//     it was killed and can show that, or if it has the durability Flushed. It vouches after the others have had 1.5
+//     times Options.DeadAfter to answer, or when an operator asks for a promotion.
 //   - A node does not vouch after a power cut without Flushed, after a failed sync, with new or copied files, or with a
 //     log that has become shorter, as when Open ends it at a corrupt record. It must first catch up with a master.
 //
@@ -62,9 +62,9 @@
 // rule is in internal/core/proof.go.
 //
 // A killed node may have acknowledged records that were only in the page cache, which keeps them while the file system
-// stays mounted. Only Linux can show that it has. For tmpfs, and from Linux 4.14 on for ext4, XFS, btrfs and F2FS if
-// /sys is mounted, the evidence also holds in a new container. For other file systems, such as overlayfs, ZFS and NFS,
-// it needs Linux 6.8, and does not outlast the container.
+// stays mounted. Only on Linux can the node find evidence that the file system was not mounted again. For tmpfs, and
+// from Linux 4.14 on for ext4, XFS, btrfs and F2FS if /sys is mounted, that evidence also holds in a new container. For
+// other file systems, such as overlayfs, ZFS and NFS, it needs Linux 6.8, and does not outlast the container.
 //
 // # A former master
 //
@@ -92,9 +92,9 @@
 //
 // Retention usually deletes a segment at once when all its messages were trimmed. A slave that is away and lacks the
 // segment would then have to start over. So all nodes keep it for an hour after the last connection of that slave,
-// and without a time limit for a slave that is a source. After a restart or a promotion the hour begins anew for the
-// slaves that have Options.Listen. The limits of size, age and disk still delete such a segment, and so does a node
-// that is short of disk space. See retention.go.
+// and without a time limit if the slave is a source of older messages (docs/history.md#sources). After a restart or a
+// promotion the hour begins anew for the slaves that have Options.Listen. The limits of size, age and disk still delete
+// such a segment, and so does a node that is short of disk space. See retention.go.
 //
 // A slave whose log ends below the master's oldest segment starts over. It deletes the segments that its own limits
 // would have deleted if it had stayed connected. It also deletes those that the archive has, unless it is a source.

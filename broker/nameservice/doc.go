@@ -20,14 +20,15 @@
 // An operator can drain the brokers with a name, which makes their routes read-only, and fix the queues of an ordered
 // topic. The latter is a key-value pair, which the server saves: see [Server.OpenConfig].
 //
-// The server keeps all else in memory: brokers register again after its restart. Until then a server with a file
-// withholds routes, instead of denying a topic or omitting a group. [Table] limits the number of brokers. No other
-// lock is taken while Table.mu is held.
+// The server keeps all else in memory: brokers register again after its restart. [Table] limits the number of brokers.
+// No other lock is taken while Table.mu is held.
 //
-// Invariant: the server rather gives no route than a wrong one, because a client that gets no answer keeps the route
-// that it has. So a master registers all its topics each time, and a deleted topic leaves the route before its deletion
-// is answered. A restarted server holds a request for up to 2 s, and then refuses it, until its groups have registered
-// again (warmup.go). It waits 10 s for a group, or 35 s for one of RocketMQ, which registers less often (roster.go).
+// Invariant: the server gives no route rather than a wrong one, because a client that gets none keeps the route that it
+// has. So a master registers all its topics each time, and a deleted topic leaves the route before its deletion is
+// answered. A server with a file saves the names of the broker groups (roster.go). After a restart it withholds routes
+// until those groups have registered again, instead of denying a topic or omitting a group. Meanwhile it holds each
+// request for up to 2 s, and then refuses it (warmup.go). It stops waiting for a group after 10 s, or after 35 s for a
+// group of RocketMQ's brokers, which register less often.
 //
 // Source: RouteInfoManager, DefaultRequestProcessor and ClientRequestProcessor of RocketMQ 4.9 and 5.3. Static topics
 // are not supported.

@@ -28,8 +28,8 @@
 // A client that behaves well keeps its connection. Connections that have sent no request take neither its memory nor
 // its place. Large answers wait for room: see [Ticket.TryReserve]. A frame that its reader would refuse is not written.
 //
-// Large answers together may take a third of MaxMemory (room.go). A peer that does not read its answers keeps that
-// room from the others, so it is closed after 5 s if they wait for it.
+// A peer that does not read its large answers keeps their room from the other connections. If those wait for the room,
+// the server closes that peer's connection after 5 s (room.go).
 //
 // Lock order: Conn.writeMu, Conn.mu, answerRoom.mu, memoryLimit.mu. Conn.callMu is taken without any of them. The lock
 // of the connection's tasks is taken last.

@@ -71,9 +71,9 @@ Get on the group, and that the group exists only with List on Group:*.
 
 ` + deletionOnFullDiskHelp + `
 
-On a full disk, a broker with replicas has space to delete each group that has popped
-messages, or unread ones in the oldest segment. Other deletions of groups, and those of
-users, fail after a few hundred, until retention has deleted a segment.`,
+A broker with replicas writes each deletion to its log. On a full disk it still has space to
+delete each group that has popped messages, or that has unread messages in the oldest segment.
+It can delete only a few hundred other groups or users, until retention has deleted a segment.`,
 		Example: `  warmlog groups delete billing --broker 127.0.0.1:10911`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {

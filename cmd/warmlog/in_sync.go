@@ -22,7 +22,8 @@ func (a *app) inSync() *cobra.Command {
 		Short: "Change the number of slaves that must have a message",
 		Long: `in-sync changes the number of slaves that must have a message before the master acknowledges
 it, and prints the state as status does. Sends pause while the slaves learn the number. It
-replaces the --in-sync of serve, also after a restart.
+replaces the --in-sync of serve, also after a restart. The command waits for up to 10 s until
+the slaves are in sync again, and names those that are not.
 
 Lower the number when a slave is lost for long, so that the master accepts messages again.
 With --until-in-sync the former number returns by itself, once so many slaves have kept up

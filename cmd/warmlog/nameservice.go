@@ -54,6 +54,7 @@ which brokers have a topic. Without flags it is reachable from this machine only
 
 Name services exchange nothing. Run two or more, and give all of them to each broker
 (--namesrv), each client and mqadmin. After a restart, the brokers register again.
+While one name service is down, a Java consumer that chooses it can fail to start.
 docs/broker/scaling.md shows how to add and remove groups of brokers.
 
 With --admin-file only that user may register brokers and change routes: the name service

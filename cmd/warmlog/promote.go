@@ -18,7 +18,8 @@ func (a *app) promote() *cobra.Command {
 		Long: `promote makes the slave at --broker the master, and prints its state as status does, once
 the other brokers follow it. The slave first copies what it lacks from the brokers that run.
 The former master becomes its slave, also after restarts. At a master the command does
-nothing without --force.
+nothing without --force. If a broker does not follow within 10 s, the command names it, and
+prints the state nevertheless.
 
 If the promotion could lose acknowledged messages, the command changes nothing and says why.
 --force accepts that loss, which status then shows. With --lease a promotion needs --force,
@@ -33,8 +34,9 @@ messages that the former master has not sent yet are lost, even without --force.
 A former master that was down leads again until it reaches a broker that knows of the
 promotion. So start it only while the new master runs.
 
-At a master, --force gives up the acknowledged messages that only a former master has. Until
-then that broker keeps them and does not follow, and both report the conflict.
+A former master can return with messages that slaves had confirmed, but that the present master
+lacks. It then keeps them and does not follow, and both brokers report the conflict. To give
+those messages up, run the command with --force at the present master.
 
 With access control the user needs Get and Update on the cluster.`,
 		Example: `  warmlog promote --broker 127.0.0.1:10921

@@ -26,9 +26,9 @@ so is a number that would be a time before 2001. --dry-run changes nothing.
 --offset moves the group to offsets instead. It takes pairs of queue and offset, or one
 offset together with --queue. To undo a reset, give it the former offsets. At a terminal,
 reset prints that flag. All offsets are checked before the group moves, and one whose message
-has expired is refused. An undo is not exact in two cases: in a queue in which the group had
-no offset, it returns to the first message. A group that pops returns to its oldest
-unacknowledged message, and also gets the later ones again.
+has expired is refused. An undo is not exact in two cases. In a queue in which the group had
+no offset, the group returns to the first message. And a group that pops returns to its oldest
+unacknowledged message, so it also gets the later ones again.
 
 Consumers can be stopped or running, and can pull or pop. Running ones move with their next
 request, and first finish the messages that they have. Groups that broadcast keep their

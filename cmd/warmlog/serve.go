@@ -52,6 +52,7 @@ After a signal, an elected master hands over. With --drain it then forwards send
 
 In a store that RocketMQ or release 0.1 has written, the defaults of --retention
 and --disk-limits delete nothing. Give --retention at each start to delete messages there.
+--retention-bytes or --disk-limits without --retention turns on only the limit that you give.
 
 ` + archiveHelp,
 		Example: `  warmlog serve

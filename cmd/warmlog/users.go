@@ -20,7 +20,8 @@ subcommand it lists them. Give the command that file, too, or that of another su
 For list and show, Get on the cluster is enough.
 
 Changes are made at the master, and apply at once. change and delete also work at a slave,
-which passes them on to its master.`
+which passes them on to its master. A slave without a master applies them itself, so that you
+can still lock a user out. With --in-sync or --lease it refuses them instead.`
 	cmd.Example = `  warmlog users create shop --broker 10911 --admin-file admin --password-file shop
   warmlog users grant shop --broker 10911 --admin-file admin --resource Topic:orders --actions Pub`
 	cmd.AddCommand(a.listUsers("list"), a.createUser(), a.changeUser(), a.deleteUser())

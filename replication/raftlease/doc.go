@@ -46,7 +46,7 @@
 //	founding.go  how a group begins
 //	wire.go      the frames, and the proof of the secret
 //
-// A renewal passes through these parts in order. [Lease.Renew] asks the leader of the voters (book.ask), which appends
+// To see them work together, follow a renewal. [Lease.Renew] asks the leader of the voters (book.ask), which appends
 // an entry to Raft's log (session.submit). Each voter notes when the entry has arrived, and saves its whole state in
 // place with one sync (layout.Mirrored). The leader ends the term a TTL after that arrival (session.expireTerms).
 //

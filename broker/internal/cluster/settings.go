@@ -75,8 +75,9 @@ func (c *Cluster) settingsTakenBack() error {
 
 // ChangeUser performs a request that changes a user as [acl.Table.Change] does. A slave passes it on to its master.
 //
-// A slave changes its own table instead if its master does not record its users. So it does without a master, to lock
-// a user out, unless messages wait for slaves.
+// A slave changes its own table instead if its master does not record its users. It also does so while it has no
+// master, so that an operator can still lock a user out. The newest change of a user wins when the master returns. But
+// if messages wait for slaves, a slave without a master refuses the change, because it could not be confirmed.
 func (c *Cluster) ChangeUser(r *remoting.Request, name string, change func(*acl.User) (*acl.User, error)) error {
 	if !c.replication.IsMaster() && c.router.Follows() && c.settings.MasterRecordsUsers() {
 		if err := c.AskMaster(r); !errors.Is(err, ErrNoMaster) {

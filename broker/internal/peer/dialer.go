@@ -1,7 +1,8 @@
 // Package peer opens the connections of a broker to name servers and other brokers.
 //
-// Invariant: a broker that requires TLS sends nothing without it. Any other one uses TLS where the peer refuses a plain
-// connection.
+// Invariant: a broker that requires TLS sends nothing without it. So it cannot reach a RocketMQ server that has
+// tls.server.mode=disabled. Any other broker sends its first request in plain text, and uses TLS only if the peer
+// refuses that.
 package peer
 
 import (

@@ -3,11 +3,12 @@
 //
 // Invariant: a lasting fault is logged once for each cause and once at its end, and is listed in between. It ends
 // with a success, when its owner finds that it is over, or when no failure has been observed for a while. The package
-// stores nothing. [List].IsOver is how an owner ends a fault; that of replication uses faultyStates in its faults.go.
+// stores nothing. An owner reports that a fault is over through [List].IsOver: for an example, see faultyStates in
+// replication/faults.go.
 //
-// Each problem of a group that outlasts a restart must be in a [List], because the warnings in the log and the metric
-// warmlog_healthy come from there. That includes a weakened guarantee, which no request would fail for: fewer slaves
-// than configured, or acknowledged messages in quarantine.
+// Each problem of a group that lasts longer than a node needs to restart must be in a [List], because the warnings in
+// the log and the metric warmlog_healthy come from there. That includes a weakened guarantee, which makes no request
+// fail: fewer slaves than configured, or acknowledged messages in quarantine.
 package fault
 
 import (
