@@ -181,7 +181,7 @@ func isOfProducer(m *message.Message) bool {
 
 // tryWrite is write, but leaves the new queues of refused messages and duplicates in the table.
 func (s *Store) tryWrite(ctx context.Context, b *appendBatch, ms []*message.Message) error {
-	if err := s.admit(ctx, b); err != nil || len(ms) == 0 {
+	if err := s.admit(ctx, b, s.window != nil && len(ms) > 0); err != nil || len(ms) == 0 {
 		return err
 	}
 	now := s.options.millis()

@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule"
@@ -356,5 +357,32 @@ func TestUniqueKeyIsRefusedWhereItWouldNotProtect(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "Options.Deduplication") {
 			t.Errorf("%+v: %v", d, err)
 		}
+	}
+}
+
+// A duplicate needs no space. If its retry failed, the producer would take a stored message for a refused one.
+func TestDuplicateSucceedsAboveTheLimitOfDiskUse(t *testing.T) {
+	o, _ := deduplicating(getmessage.Master)
+	s := storetest.Create(t, tempdir.OnDisk(t), o)
+	first := wantNew(t, s, unique("first"))
+	must(t, s.SetRetention(warmlog.Retention{RefuseAbove: 1}))
+	storetest.Await(t, "the disk is above its limit", func() bool { return errors.Is(s.Health(), warmlog.ErrNoSpace) })
+
+	again, err := s.Append(t.Context(), unique("first"))
+	if err != nil || !again.Duplicate || again.PhysicalOffset != first.PhysicalOffset {
+		t.Errorf("the retry gets %+v, %v, want the place %+v", again, err, first)
+	}
+	written := s.Stats().Written
+	for name, batch := range map[string][]*message.Message{
+		"a new key":              {unique("second")},
+		"no key":                 {unique("")},
+		"a duplicate and others": {unique("first"), unique("third")},
+	} {
+		if _, err := s.Put(t.Context(), warmlog.PutOptions{}, batch...); !errors.Is(err, warmlog.ErrNoSpace) {
+			t.Errorf("a batch with %s gets %v", name, err)
+		}
+	}
+	if now := s.Stats().Written; now != written {
+		t.Errorf("the log has grown from %d to %d", written, now)
 	}
 }
