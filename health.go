@@ -33,14 +33,15 @@ const (
 	NoSpace = "no-space"
 
 	// KeptUnread: a segment exceeds a limit, but stays because a group has not read it. Either Retention.KeepUnread
-	// (--keep-unread) is set, or only the records of the groups' progress exceed Retention.DeleteAbove.
+	// (--keep-unread) is set, or the disk is above Retention.DeleteAbove only because consumers have written commits
+	// and acknowledgements to the log. Those must not push out the messages that the consumers still need.
 	// Remedy: Let the named group consume, or reset or delete it.
 	KeptUnread = "kept-unread"
 
-	// KeptJournal: a segment exceeds a limit, but stays because it has waiting messages or the state of groups. The
-	// master must first copy those to the end of the log: see [JournalTopic].
-	// Remedy: Free space for the copies. At a slave, check the master. A program that uses a store without a node must
-	// open its scheduler.
+	// KeptJournal: a segment exceeds a limit, but stays because it has waiting messages or the state of work queues.
+	// The master must first copy those to the end of the log, into the internal topic [JournalTopic].
+	// Remedy: Free space for the copies. At a slave, check the master. The scheduler makes the copies, so a program
+	// that has used timers or work queues must still call "schedule.Open".
 	KeptJournal = "kept-journal"
 
 	// KeptShared: the disk is above Retention.DeleteAbove, but deleting segments frees no space, so retention has
@@ -93,7 +94,7 @@ const (
 	ArchiveIncomplete = "archive-incomplete"
 
 	// ArchiveForked: another copy of this log has written to the bucket, such as a second master or the original of a
-	// backup. The objects that it needs are not deleted.
+	// backup. This store does not delete the objects that the other copy needs.
 	// Remedy: Make sure that the other copy has stopped. If you need its messages, restore them: see
 	// docs/backup.md#from-an-archive. Then delete the object that the cause names.
 	ArchiveForked = "archive-forked"

@@ -47,8 +47,8 @@ var (
 	// Remedy: Start the slave, or remove it: see docs/replication.md#moving-and-removing-nodes.
 	SlaveAbsent = Kind{"slave-absent", "a slave does not follow this master", 3 * restartPatience}
 
-	// AcksLowered: the master waits for fewer slaves than a connected node is configured to (--in-sync, Options.Acks),
-	// although enough are in sync. So messages have fewer copies than intended.
+	// AcksLowered: the master waits for fewer slaves than the --in-sync (Options.Acks) of a connected node asks for,
+	// although enough slaves are in sync. So messages have fewer copies than intended.
 	// Remedy: Raise the number with "warmlog in-sync", or restart the named nodes with the lower number.
 	AcksLowered = Kind{"acks-lowered", "messages have fewer copies than configured", refusalPatience}
 
