@@ -1,16 +1,20 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"path/filepath"
+	"slices"
 	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/broker/takeover"
+	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/offline"
 )
@@ -41,8 +45,7 @@ func (a *app) inspect() *cobra.Command {
 the store is in use or was closed, and where recovery would end the log. For a store of RocketMQ it
 also shows the work that serve would import, and the state for which serve would refuse it.
 
-The offsets of groups are those that were last saved to config/consumerOffset.json. After a
-kill the log can have later commits, which lags shows.
+After a kill the offsets of groups include the commits in the log.
 
 ` + archiveArgumentHelp + `
 inspect then shows its size, its queues and its heads.`,
@@ -74,6 +77,11 @@ func (a *app) runInspect(ctx context.Context, store *warmlog.Store) error {
 	if err != nil {
 		return err
 	}
+	if committed, err := readOffsets(ctx, store); err == nil {
+		info.Groups = committed
+	} else if !slices.Contains(info.Notes, err.Error()) {
+		info.Notes = append(info.Notes, "the offsets may lack the commits in the log: "+err.Error())
+	}
 	survey, err := surveyTakeover(ctx, store)
 	if err != nil {
 		return err
@@ -92,6 +100,26 @@ func (a *app) runInspect(ctx context.Context, store *warmlog.Store) error {
 	a.printInfo(info, groups)
 	a.printTakeover(survey)
 	return nil
+}
+
+// readOffsets returns the offsets of the groups with the commits in the log. offline.Inspect reads only their file.
+func readOffsets(ctx context.Context, store *warmlog.Store) ([]offline.GroupInfo, error) {
+	state, err := readReplication(store.Dir())
+	if err != nil {
+		return nil, err
+	}
+	table, err := offsets.Read(ctx, store, state.Epochs, slog.New(slog.DiscardHandler)) // Inspect notes a bad file
+	if err != nil {
+		return nil, err
+	}
+	groups := []offline.GroupInfo{}
+	for _, l := range table.Current().Lags(func(string, int32) (int64, bool) { return 0, true }) {
+		groups = append(groups, offline.GroupInfo{Group: l.Group, Topic: l.Topic, QueueID: l.QueueID, Offset: l.Offset})
+	}
+	slices.SortFunc(groups, func(a, b offline.GroupInfo) int {
+		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.QueueID, b.QueueID))
+	})
+	return groups, nil
 }
 
 func (a *app) printInfo(i *offline.Info, groups []workGroupJSON) {

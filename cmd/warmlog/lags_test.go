@@ -11,9 +11,11 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/testing/fixtures"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/node"
+	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/schedule"
 )
 
@@ -48,8 +50,10 @@ func TestLagsOfAKilledNodeAreThoseOfTheRunningOne(t *testing.T) {
 	storetest.Must(t, n.FlushOffsets(ctx))
 
 	killed := storetest.CopyRunning(t, dir)
-	if saved := inspected(t, killed).Groups; len(saved) != 2 {
-		t.Fatalf("the file has %+v, but one commit should be only in the log", saved)
+	saved, _, err := progress.LoadOffsets(layout.Store(killed).Offsets())
+	storetest.Must(t, err)
+	if len(saved.Table) != 2 {
+		t.Fatalf("the file has %+v, but one commit should be only in the log", saved.Table)
 	}
 	before := storetest.Tree(t, killed)
 	wantText(t, good(t, "lags", killed), `group                 topic    queues  lag
