@@ -48,10 +48,6 @@ A store has one writer: trim DIR fails while a broker uses the directory, or wai
 --wait. It refuses the store of a slave, and of a master that has had slaves, because a
 write to one store alone can make their logs differ.
 
-If a program that uses package node was killed, let it open and close the store once before
-you trim the directory. Its latest commits may be only in the log, and trim can delete the
-segments that have them.
-
 After a failure the output has the queues that were trimmed, and the error names the others.
 A trim that has failed can still take effect. The command is safe to repeat, but --all and a
 time such as '2h ago' then also select the messages that qualify by now.`,

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"time"
@@ -12,6 +13,8 @@ import (
 	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/internal/broker/purge"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/node/catalog"
+	"github.com/warmlog/warmlog/internal/node/offsets"
 )
 
 // trimStore carries out a request in a store that has no other writer. It can return a result and an error.
@@ -33,6 +36,11 @@ func (a *app) trimStore(
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
+	finish, err := a.maintainStates(ctx, store)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, finish()) }()
 	p, err := purge.Select(ctx, store, request)
 	if err != nil {
 		return nil, err
@@ -44,6 +52,32 @@ func (a *app) trimStore(
 	store.ResumeRetention()
 	p.DeleteSegments(ctx, result)
 	return result, nil
+}
+
+// maintainStates saves the offsets and topics of a killed node before their records are deleted, as the node would.
+// Otherwise the store keeps the segments with those records. The caller calls finish before it closes the store.
+func (a *app) maintainStates(ctx context.Context, store *warmlog.Store) (finish func() error, _ error) {
+	state, err := readReplication(store.Dir())
+	if err != nil {
+		return nil, err
+	}
+	var finishers []func() error
+	add := func(finish func() error, err error) {
+		if err != nil { // the messages can be trimmed all the same
+			a.note("segments with commits or changes of topics are kept: " + err.Error())
+			return
+		}
+		finishers = append(finishers, finish)
+	}
+	warn := slog.New(noteHandler{a})
+	add(offsets.Maintain(ctx, store, state.Epochs, warn))
+	add(catalog.Maintain(ctx, store, warn))
+	return func() (err error) {
+		for _, finish := range finishers {
+			err = errors.Join(err, finish())
+		}
+		return err
+	}, nil
 }
 
 // previewTrim is trimStore for a dry run. It only reads, and so works beside a broker.

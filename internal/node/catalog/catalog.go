@@ -93,12 +93,15 @@ func (c *Catalog) CheckFile(store *warmlog.Store) error {
 	return c.unusable
 }
 
+// skippedWarning is logged for a record that cannot be applied.
+const skippedWarning = "a change of a topic is skipped"
+
 // Attach applies the records of an open store, and gives its retention the limits. Retention must still be paused, and
 // truncations must wait. hasOthers is set unless the node is alone. Without Attach, the calls of the node's lifecycle
 // do nothing.
 func (c *Catalog) Attach(ctx context.Context, store *warmlog.Store, r *replication.Node, hasOthers bool) {
 	c.ctx, c.store, c.parts, c.replication, c.hasOthers = ctx, store, parts.Of(store), r, hasOthers
-	c.reader.Follow(c.parts.States, queue, state{c}, "a change of a topic is skipped")
+	c.reader.Follow(c.parts.States, queue, state{c}, skippedWarning)
 	c.keeper = Keeper{Store: store, Topics: c.topics, Doubt: c.check}
 	c.isAttached.Store(true)
 	c.keeper.Start()

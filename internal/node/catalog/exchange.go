@@ -47,7 +47,7 @@ type exchange struct {
 
 // publish replaces the document of a master.
 func (c *Catalog) publish() {
-	if c.replication.IsMaster() {
+	if c.hasOthers && c.replication.IsMaster() {
 		c.exchanging.Lock()
 		defer c.exchanging.Unlock()
 		c.publishLocked()

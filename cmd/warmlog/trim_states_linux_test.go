@@ -1,0 +1,27 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/warmlog/warmlog/internal/testing/disktest"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/node"
+)
+
+func TestTrimSavesTheStatesOfAKilledNodeOnAFullDisk(t *testing.T) {
+	t.Parallel()
+	eachKilledNode(t, func(t *testing.T, killed string, state nodeState) {
+		disk := disktest.Tmpfs.New(t, 256)
+		dir := filepath.Join(disk, "store")
+		disktest.Run(t, "cp", "-a", killed, dir)
+		filler := disktest.Fill(t, disk)
+		got := lines[trimJSON](t, good(t, "trim", dir, "--topic", "orders", "--below", "350", "--json"))[0]
+		if got.DeletedSegments < 5 {
+			t.Errorf("trim has not freed the disk: %+v", got)
+		}
+		storetest.Must(t, os.Remove(filler))
+		withNode(t, dir, func(n *node.Node) { state.want(t, n, 7) })
+	})
+}
