@@ -14,9 +14,11 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/node"
 	"github.com/warmlog/warmlog/offline"
+	"github.com/warmlog/warmlog/progress"
 )
 
 const nodeSegment = 1 << 16
@@ -209,5 +211,25 @@ func TestInspectShowsTheCommitsInTheLog(t *testing.T) {
 	}
 	if !maps.Equal(before, storetest.Tree(t, dir)) {
 		t.Error("files have changed")
+	}
+}
+
+// Dispatch can lag behind the last commit, so the test needs many rounds.
+func TestClosedNodeHasSavedAllItsRecords(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	for round := range int32(storetest.Rounds(30)) {
+		var end int64
+		withNode(t, dir, func(n *node.Node) {
+			storetest.Append(t, n.Store(), "orders", 0, int64(round), 1)
+			commitOffset(t, n, round+1)
+			_, end = n.Store().Bounds()
+		})
+		file, _, err := progress.LoadOffsets(layout.Store(dir).Offsets())
+		storetest.Must(t, err)
+		source, _ := positions.Of(progress.NewConsumers(nil)).SourceOf(file)
+		if source == nil || source.Applied < end {
+			t.Fatalf("the file has the source %+v, but the last commit ends at %d", source, end)
+		}
 	}
 }
