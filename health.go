@@ -41,8 +41,7 @@ const (
 	// KeptJournal: a segment exceeds a limit, but stays because it has waiting messages or the state of work queues.
 	// The master must first copy those to the end of the log, into the internal topic [JournalTopic].
 	// Remedy: Free space for the copies. At a slave, check the master. The scheduler makes the copies, so a program
-	// that has used timers or work queues must still call "schedule.Open". If the cause names a file that lacks
-	// records, open and close the store with its node or broker once.
+	// that has used timers or work queues must still call "schedule.Open".
 	KeptJournal = "kept-journal"
 
 	// KeptShared: the disk is above Retention.DeleteAbove, but deleting segments frees no space, so retention has

@@ -45,6 +45,10 @@ import (
 
 // Open opens the store in a directory, and creates it unless Options.ReadOnly is set. If the process runs as root, the
 // files that it adds to the store get the owner of their directory.
+//
+// After a kill, the last commits and changes of topics of a node can be only in its log. A Store without that node
+// cannot save them before it deletes their segment. So open such a directory with package node, or set
+// Options.ReadOnly or Options.PauseRetention.
 func Open(dir string, o Options) (*Store, error) { return OpenContext(context.Background(), dir, o) }
 
 // OpenContext is [Open] with a context. If it ends, opening is abandoned.

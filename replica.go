@@ -138,7 +138,6 @@ func (s *Store) tryAppendRaw(off int64, b []byte) error {
 	if s.Role() != getmessage.Slave {
 		return fmt.Errorf("%w: the store is the master", ErrRole)
 	}
-	s.retention.NoteMaster() // also if the disk is full
 	if err := s.admitRaw(b); err != nil {
 		return err
 	}

@@ -120,7 +120,9 @@ func (f *inputFlags) check(changed func(name string) bool) error {
 func (a *app) runAppend(ctx context.Context, dir string, flags *storeFlags, input *inputFlags) error {
 	signal.Ignore(syscall.SIGPIPE) // a closed output is a write error, after which the store is closed in order
 	s := a.newShutdown(flags.grace, "acknowledgements")
-	store, err := a.openToWrite(ctx, dir, flags.options(s))
+	o := flags.options(s)
+	o.PauseRetention = true // a segment without messages can have the only copy of the last commits of a killed node
+	store, err := a.openToWrite(ctx, dir, o)
 	if err != nil {
 		return err
 	}

@@ -5,20 +5,16 @@ import (
 	"io/fs"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/node"
 	"github.com/warmlog/warmlog/offline"
-	"github.com/warmlog/warmlog/progress"
 )
 
 const nodeSegment = 1 << 16
@@ -112,24 +108,6 @@ func eachKilledNode(t *testing.T, test func(t *testing.T, dir string, state node
 	})
 }
 
-// retainAlone opens a store without its node, and calls retain with a limit that all but the last segments exceed.
-func retainAlone(t *testing.T, dir string, role getmessage.Role) (deleted int64, isKept bool) {
-	t.Helper()
-	s, err := warmlog.Open(dir, warmlog.Options{Role: role, Retention: warmlog.Retention{MaxBytes: 2 * nodeSegment}})
-	storetest.Must(t, err)
-	defer func() { storetest.Must(t, s.Close()) }()
-	return retain(t, s)
-}
-
-// retain applies the limits. It returns the number of segments that are gone, and whether kept-journal is set.
-func retain(t *testing.T, s *warmlog.Store) (deleted int64, isKept bool) {
-	t.Helper()
-	_, err := s.Retain(t.Context())
-	storetest.Must(t, err)
-	begin, _ := s.Bounds()
-	return begin / nodeSegment, storetest.Condition(s, warmlog.KeptJournal, layout.Store(s.Dir()).CommitLog()) != nil
-}
-
 func TestTrimSavesTheStatesOfAKilledNode(t *testing.T) {
 	t.Parallel()
 	eachKilledNode(t, func(t *testing.T, dir string, state nodeState) {
@@ -141,40 +119,16 @@ func TestTrimSavesTheStatesOfAKilledNode(t *testing.T) {
 	})
 }
 
-func TestStoreWithoutItsNodeKeepsUnsavedRecords(t *testing.T) {
+// Open starts a check of retention, which would find the trimmed segments while the messages are appended.
+func TestAppendKeepsTheStatesOfAKilledNode(t *testing.T) {
 	t.Parallel()
 	eachKilledNode(t, func(t *testing.T, dir string, state nodeState) {
-		for _, role := range []getmessage.Role{getmessage.Master, getmessage.Slave} { // a master starts as a slave
-			if deleted, isKept := retainAlone(t, dir, role); deleted != 1 || !isKept {
-				t.Errorf("role %d: %d segments are deleted, want 1; kept-journal: %t", role, deleted, isKept)
-			}
-		}
-		withNode(t, dir, func(n *node.Node) { state.want(t, n, 7) })
-		if deleted, isKept := retainAlone(t, dir, getmessage.Master); deleted < 3 || isKept {
-			t.Errorf("after the node has saved its files, %d segments are deleted; kept-journal: %t", deleted, isKept)
-		}
-	})
-}
-
-func TestStoreThatCopiesANodeKeepsNoRecords(t *testing.T) {
-	t.Parallel()
-	dir := killedNode(t, nodeStates["commit"], false)
-	log, err := filepath.Glob(filepath.Join(layout.Store(dir).CommitLog(), "0*"))
-	storetest.Must(t, err)
-	slave, err := warmlog.Open(t.TempDir(), warmlog.Options{
-		Role: getmessage.Slave, SegmentSize: nodeSegment, Retention: warmlog.Retention{MaxBytes: 2 * nodeSegment},
-	})
-	storetest.Must(t, err)
-	defer func() { storetest.Must(t, slave.Close()) }()
-	for i, path := range log[:6] {
-		segment, err := os.ReadFile(path)
+		s, err := warmlog.Open(dir, warmlog.Options{PauseRetention: true})
 		storetest.Must(t, err)
-		storetest.Must(t, slave.Replica().AppendRaw(t.Context(), int64(i)*nodeSegment, segment))
-	}
-	storetest.Must(t, slave.Dispatch(t.Context()))
-	if deleted, isKept := retain(t, slave); deleted < 3 || isKept {
-		t.Errorf("%d segments are deleted; kept-journal: %t", deleted, isKept)
-	}
+		storetest.Must(t, errors.Join(s.Trim(t.Context(), "orders", 0, 350), s.Close()))
+		fillTopic(t, dir, "audit", 1000)
+		withNode(t, dir, func(n *node.Node) { state.want(t, n, 7) })
+	})
 }
 
 func TestTrimWritesNoTablesWithoutANode(t *testing.T) {
@@ -211,25 +165,5 @@ func TestInspectShowsTheCommitsInTheLog(t *testing.T) {
 	}
 	if !maps.Equal(before, storetest.Tree(t, dir)) {
 		t.Error("files have changed")
-	}
-}
-
-// Dispatch can lag behind the last commit, so the test needs many rounds.
-func TestClosedNodeHasSavedAllItsRecords(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	for round := range int32(storetest.Rounds(30)) {
-		var end int64
-		withNode(t, dir, func(n *node.Node) {
-			storetest.Append(t, n.Store(), "orders", 0, int64(round), 1)
-			commitOffset(t, n, round+1)
-			_, end = n.Store().Bounds()
-		})
-		file, _, err := progress.LoadOffsets(layout.Store(dir).Offsets())
-		storetest.Must(t, err)
-		source, _ := positions.Of(progress.NewConsumers(nil)).SourceOf(file)
-		if source == nil || source.Applied < end {
-			t.Fatalf("the file has the source %+v, but the last commit ends at %d", source, end)
-		}
 	}
 }

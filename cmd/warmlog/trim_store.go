@@ -36,10 +36,7 @@ func (a *app) trimStore(
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	finish, err := a.maintainStates(ctx, store)
-	if err != nil {
-		return nil, err
-	}
+	finish, unsaved := a.maintainStates(ctx, store)
 	defer func() { err = errors.Join(err, finish()) }()
 	p, err := purge.Select(ctx, store, request)
 	if err != nil {
@@ -49,35 +46,32 @@ func (a *app) trimStore(
 	if result.Failure != "" && request.Before != nil && hasOlderArchive(store) {
 		a.note("only a broker finds a time in the archive: " + adviseBroker(dir, &request))
 	}
+	if unsaved != nil { // the messages are trimmed all the same
+		a.note("no segment is deleted, because it may have commits or changes of topics: " + unsaved.Error())
+		return result, nil
+	}
 	store.ResumeRetention()
 	p.DeleteSegments(ctx, result)
 	return result, nil
 }
 
 // maintainStates saves the offsets and topics of a killed node before their records are deleted, as the node would.
-// Otherwise the store keeps the segments with those records. The caller calls finish before it closes the store.
+// After an error no segment may be deleted. In any case, the caller calls finish before it closes the store.
 func (a *app) maintainStates(ctx context.Context, store *warmlog.Store) (finish func() error, _ error) {
 	state, err := readReplication(store.Dir())
 	if err != nil {
-		return nil, err
-	}
-	var finishers []func() error
-	add := func(finish func() error, err error) {
-		if err != nil { // the messages can be trimmed all the same
-			a.note("segments with commits or changes of topics are kept: " + err.Error())
-			return
-		}
-		finishers = append(finishers, finish)
+		return func() error { return nil }, err
 	}
 	warn := slog.New(noteHandler{a})
-	add(offsets.Maintain(ctx, store, state.Epochs, warn))
-	add(catalog.Maintain(ctx, store, warn))
-	return func() (err error) {
-		for _, finish := range finishers {
-			err = errors.Join(err, finish())
-		}
-		return err
-	}, nil
+	finishOffsets, err := offsets.Maintain(ctx, store, state.Epochs, warn)
+	if err != nil {
+		return func() error { return nil }, err
+	}
+	finishTopics, err := catalog.Maintain(ctx, store, warn)
+	if err != nil {
+		return finishOffsets, err
+	}
+	return func() error { return errors.Join(finishOffsets(), finishTopics()) }, nil
 }
 
 // previewTrim is trimStore for a dry run. It only reads, and so works beside a broker.

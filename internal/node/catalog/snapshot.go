@@ -28,7 +28,7 @@ type mark struct {
 // allRecords is Next and End of a file without a mark, until the log is read.
 const allRecords = math.MaxInt64
 
-// markMember is the member of topics.json with the mark. Package retention reads its End, too.
+// markMember is the member of topics.json with the mark.
 const markMember = "warmlogRecords"
 
 // cutMark returns the mark among the unknown members of a file, or nil, and the other members.

@@ -3,7 +3,6 @@ package offsets
 import (
 	"context"
 	"crypto/rand"
-	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
@@ -97,17 +96,10 @@ func (t *Table) saveLocked(ctx context.Context) error {
 // Unsaved reports whether the last save has failed.
 func (t *Table) Unsaved() bool { return t.unsaved.Load() }
 
-// maxCloseDispatch limits the wait of Close for dispatch, which can stall on a full disk.
-const maxCloseDispatch = time.Second
-
 // Close saves the table for the last time. Later commits, resets and saves fail with warmlog.ErrClosed.
 func (t *Table) Close() error {
 	t.closing.Store(true)
 	t.flusher.close()
-	// The file claims only dispatched records. A store that is opened without the node would keep the others.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.ctx), maxCloseDispatch)
-	defer cancel()
-	_ = t.log.Dispatch(ctx) // the next start reads the remaining records
 	t.saving.Lock()
 	defer t.saving.Unlock()
 	err := t.saveLocked(context.WithoutCancel(t.ctx))

@@ -60,7 +60,6 @@ type findings struct {
 	checkpointed      int64  // offset of the last checkpoint
 	checkpointWritten bool   // for this segment
 	journal           *journal
-	unsaved           error // set with the journal: see findUnsaved
 }
 
 // topics is what the queues still show of the oldest segment.
@@ -203,19 +202,12 @@ func (r *run) inspectReaders(ctx context.Context, f *findings) error {
 }
 
 // inspectJournal tries to raise the keep point of the journal above the oldest segment, and adds it to the findings.
-// It also looks for unsaved records of a node.
 func (r *run) inspectJournal(ctx context.Context, f *findings, forced bool) error {
 	f.journal = &journal{}
 	if f.oldest.From < r.began { // else the run would copy its own copies
 		f.journal.compactErr = r.compactJournal(ctx, f.oldest.end(), forced)
 	}
-	if err := r.readKeepPoint(ctx, f.journal); err != nil {
-		return err
-	}
-	return r.options.Host.WhileOpen(func() error {
-		f.unsaved = r.findUnsaved(ctx, f.oldest.end())
-		return ctx.Err()
-	})
+	return r.readKeepPoint(ctx, f.journal)
 }
 
 // addHolders lowers the keep point to the oldest record of a holder. The record with that keep point may not be written

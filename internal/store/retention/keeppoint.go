@@ -43,10 +43,7 @@ func (m *Manager) KeepPoint(ctx context.Context) int64 {
 //
 // The slave may then delete work whose copies it has not received. These are below the master's high watermark: they
 // are confirmed by other nodes, or the master waits for none. A take-over copies them first, or needs force.
-func (m *Manager) SetMastersKeepPoint(keepPoint int64) {
-	m.mastersKeepPoint.Store(keepPoint)
-	m.NoteMaster()
-}
+func (m *Manager) SetMastersKeepPoint(keepPoint int64) { m.mastersKeepPoint.Store(keepPoint) }
 
 // readKeepPoint sets the keep point of a journal, and whether it exists.
 func (m *Manager) readKeepPoint(ctx context.Context, j *journal) (err error) {

@@ -14,7 +14,6 @@
 //   - The limits of topics come from package catalog. Readers apply the number of messages themselves: see trim.Counts.
 //   - How a full slave learns that it may delete waiting work: keeppoint.go.
 //   - Why offsets and the snapshots of shared state are saved before a removal: progress.go.
-//   - What a store keeps for a node that is not open: unsaved.go.
 //
 // Invariants:
 //
@@ -156,8 +155,6 @@ type Manager struct {
 	repairs    atomic.Bool // set if records were repaired since the last run
 	hasRefused atomic.Bool // see NoteRefusal
 	hasSpared  atomic.Bool // see NoteRefusal
-
-	hasMetMaster atomic.Bool // see NoteMaster
 
 	// doubtMu is held during a removal by age, within Host.WhileOpen. It guards doubt: see DoubtAges.
 	doubtMu     sync.Mutex

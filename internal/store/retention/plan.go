@@ -24,7 +24,6 @@ const (
 	keepUndispatched
 	keepForJournal
 	keepForUnknownGroups
-	keepUnsaved
 	deleteSegment
 )
 
@@ -110,10 +109,6 @@ func (f *findings) checkHolders(forced bool) step {
 		return keepForJournal
 	case forced && f.limits.KeepUnread && f.journal.mayHaveGroups() && !f.groupsKnown:
 		return keepForUnknownGroups
-
-	// The files of a node that is not open can lack its last records.
-	case f.unsaved != nil:
-		return keepUnsaved
 	}
 	return deleteSegment
 }

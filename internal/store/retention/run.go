@@ -343,8 +343,6 @@ func (f *findings) whyKept(reason step) (health.Name, error) {
 		return health.KeptUnread, errSpared
 	case keepForUnknownGroups:
 		return health.KeptJournal, errNoScheduler
-	case keepUnsaved:
-		return health.KeptJournal, f.unsaved
 	case keepForJournal:
 		cause := cmp.Or(f.journal.compactErr, errNotCompacted)
 		return health.KeptJournal, fmt.Errorf("it has waiting messages or leases: %w", cause)

@@ -61,11 +61,6 @@ func (l *Log) all() []*Reader {
 	return slices.Clone(l.readers)
 }
 
-// IsFollowed reports whether a state reads a queue, so that [Log.Save] covers its records.
-func (l *Log) IsFollowed(queue int32) bool {
-	return slices.ContainsFunc(l.all(), func(r *Reader) bool { return r.queue == queue })
-}
-
 // Save saves the snapshots of all states, so that the oldest segment can be deleted. It returns the first error.
 func (l *Log) Save(ctx context.Context) (err error) {
 	for _, r := range l.all() {
