@@ -2,6 +2,7 @@ package bench
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -21,7 +22,11 @@ func (s storeBroker) Send(ctx context.Context, m *message.Message) error {
 }
 
 func (s storeBroker) End(ctx context.Context, queue int32) (int64, error) {
-	return s.store.QueueEnd(ctx, backlog.Topic, queue)
+	end, err := s.store.QueueEnd(ctx, backlog.Topic, queue)
+	if errors.Is(err, warmlog.ErrUnknownQueue) { // with -short, a new store has no messages before its first phase
+		return 0, nil
+	}
+	return end, err
 }
 
 func (s storeBroker) Consume(
