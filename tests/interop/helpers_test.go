@@ -3,12 +3,11 @@ package interop
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
-	"net"
-	"sync"
+	"net/netip"
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -52,32 +51,10 @@ func field(c *remoting.Command, name string) string {
 	return v
 }
 
-// given has the ports that tests have reserved, but may not use yet.
-var given sync.Map
-
-// ports returns a free port for clients. The next port, for slaves, and the second one below are free, too. All
-// are outside of the range that the kernel assigns.
+// ports returns a free port for clients. The next port, for slaves, and the second one below are free, too.
 func ports(t testing.TB) int {
 	t.Helper()
-	for range 1000 {
-		at := 20000 + 4*rand.IntN(2500)
-		if _, given := given.LoadOrStore(at, true); !given && free(at-2, at, at+1) {
-			return at
-		}
-	}
-	t.Fatal("no ports are free")
-	return 0
-}
-
-// free does not listen, because the child process of a parallel test would hold the port until its exec.
-func free(ports ...int) bool {
-	for _, p := range ports {
-		if conn, err := net.Dial("tcp", local(p)); err == nil {
-			conn.Close()
-			return false
-		}
-	}
-	return true
+	return int(netip.MustParseAddrPort(testport.RocketMQAddress(t)).Port())
 }
 
 func local(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }

@@ -30,6 +30,12 @@ func BrokerAddress(t testing.TB) string {
 	return forTest(t, -2, 0)
 }
 
+// RocketMQAddress is [BrokerAddress] for a broker that has its port for slaves where RocketMQ does, one above.
+func RocketMQAddress(t testing.TB) string {
+	t.Helper()
+	return forTest(t, -2, 0, 1)
+}
+
 // Reserve is [Address] for a program, such as a benchmark. No other caller gets the address before release is called.
 func Reserve() (address string, release func(), err error) {
 	return find(0)
