@@ -109,12 +109,15 @@ func TestTablesForManyClientsKeepTheirConnections(t *testing.T) {
 func TestForwardedPopsKeepTheirConnection(t *testing.T) {
 	t.Parallel()
 	former, _ := promotedPair(t, func(o broker.Options) broker.Options {
+		o.Store.SegmentSize = 4 << 20
 		if o.ID == 0 {
 			return withTightMemory(o)
 		}
 		return o
 	})
-	connect(t, former).sendBacklog()
+	// The master shrinks answers with several messages. A small one could then block the connection while a large one
+	// waits for its room, and burst would wait in vain for more memory to be used.
+	wantCode(t, connect(t, former).send("Orders", 0, strings.Repeat("x", 1600<<10)), remoting.Success)
 	burst(t, former, 20, popOfGroup)
 }
 
