@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/base/typed"
+	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -121,10 +123,15 @@ func (a *app) runAppend(ctx context.Context, dir string, flags *storeFlags, inpu
 	signal.Ignore(syscall.SIGPIPE) // a closed output is a write error, after which the store is closed in order
 	s := a.newShutdown(flags.grace, "acknowledgements")
 	o := flags.options(s)
-	o.PauseRetention = true // a segment without messages can have the only copy of the last commits of a killed node
+	o.PauseRetention = true
 	store, err := a.openToWrite(ctx, dir, o)
 	if err != nil {
 		return err
+	}
+	// A segment without messages can have the only copy of the last commits or changes of topics of a killed node.
+	queues := parts.Of(store).Queues
+	if _, hasCommits := queues.Find(work.JournalTopic, work.OffsetQueue); !hasCommits && !queues.HasTopicRecords() {
+		store.ResumeRetention()
 	}
 	return s.run(ctx, func() error {
 		_, err := a.appendInput(ctx, store, input, func(context.Context) error { return nil })

@@ -2,9 +2,11 @@ package main
 
 import (
 	"errors"
+	"io"
 	"io/fs"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -128,6 +130,34 @@ func TestAppendKeepsTheStatesOfAKilledNode(t *testing.T) {
 		storetest.Must(t, errors.Join(s.Trim(t.Context(), "orders", 0, 350), s.Close()))
 		fillTopic(t, dir, "audit", 1000)
 		withNode(t, dir, func(n *node.Node) { state.want(t, n, 7) })
+	})
+}
+
+func TestAppendDeletesTrimmedSegmentsWithoutANode(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	fillTopic(t, dir, "orders", 150)
+	s, err := warmlog.Open(dir, warmlog.Options{PauseRetention: true})
+	storetest.Must(t, err)
+	storetest.Must(t, errors.Join(s.Trim(t.Context(), "orders", 0, 140), s.Close()))
+	first := filepath.Join(layout.Store(dir).CommitLog(), strings.Repeat("0", 20))
+	_, err = os.Stat(first)
+	storetest.Must(t, err)
+
+	input, lines := io.Pipe()
+	exited := make(chan int)
+	go func() {
+		exited <- run(t.Context(), []string{"append", dir, "--topic", "audit"}, input, io.Discard, io.Discard)
+	}()
+	defer func() {
+		storetest.Must(t, lines.Close())
+		if code := <-exited; code != exitGood {
+			t.Errorf("append exits with %d", code)
+		}
+	}()
+	storetest.Await(t, "the first segment is deleted", func() bool {
+		_, err := os.Stat(first)
+		return errors.Is(err, fs.ErrNotExist)
 	})
 }
 
