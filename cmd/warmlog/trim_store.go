@@ -37,7 +37,7 @@ func (a *app) trimStore(
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
 	finish, unsaved := a.maintainStates(ctx, store)
-	defer func() { err = errors.Join(err, finish()) }()
+	defer func() { err = errors.Join(err, finish.run()) }()
 	p, err := purge.Select(ctx, store, request)
 	if err != nil {
 		return nil, err
@@ -55,23 +55,29 @@ func (a *app) trimStore(
 	return result, nil
 }
 
+// finishers has the last steps of the states that a command maintains. Each may be nil.
+type finishers []func() error
+
+func (all finishers) run() (err error) {
+	for _, finish := range all {
+		if finish != nil {
+			err = errors.Join(err, finish())
+		}
+	}
+	return err
+}
+
 // maintainStates saves the offsets and topics of a killed node before their records are deleted, as the node would.
-// After an error no segment may be deleted. In any case, the caller calls finish before it closes the store.
-func (a *app) maintainStates(ctx context.Context, store *warmlog.Store) (finish func() error, _ error) {
+// After an error no segment may be deleted. In any case, the caller runs the result before it closes the store.
+func (a *app) maintainStates(ctx context.Context, store *warmlog.Store) (finishers, error) {
 	state, err := readReplication(store.Dir())
 	if err != nil {
-		return func() error { return nil }, err
+		return nil, err
 	}
 	warn := slog.New(noteHandler{a})
-	finishOffsets, err := offsets.Maintain(ctx, store, state.Epochs, warn)
-	if err != nil {
-		return func() error { return nil }, err
-	}
-	finishTopics, err := catalog.Maintain(ctx, store, warn)
-	if err != nil {
-		return finishOffsets, err
-	}
-	return func() error { return errors.Join(finishOffsets(), finishTopics()) }, nil
+	ofOffsets, offsetsErr := offsets.Maintain(ctx, store, state.Epochs, warn)
+	ofTopics, topicsErr := catalog.Maintain(ctx, store, warn)
+	return finishers{ofOffsets, ofTopics}, errors.Join(offsetsErr, topicsErr)
 }
 
 // previewTrim is trimStore for a dry run. It only reads, and so works beside a broker.

@@ -10,11 +10,10 @@ import (
 
 // Maintain stands in for the node of a writable store: it saves the records of topics to the file before retention
 // deletes them. It applies no limits of topics, and leaves the file of a broker alone. Retention must still be paused.
-// The caller calls finish before it closes the store.
+// The caller calls finish before it closes the store, unless that is nil because there is nothing to save.
 func Maintain(ctx context.Context, store *warmlog.Store, warn *slog.Logger) (finish func() error, _ error) {
-	nothing := func() error { return nil }
 	if !parts.Of(store).Queues.HasTopicRecords() {
-		return nothing, nil
+		return nil, nil
 	}
 	c := New(store.Dir(), warn)
 	c.Load()
@@ -22,7 +21,7 @@ func Maintain(ctx context.Context, store *warmlog.Store, warn *slog.Logger) (fin
 		return nil, c.unusable
 	}
 	if c.isOfBroker {
-		return nothing, nil
+		return nil, nil
 	}
 	c.ctx, c.store, c.parts = ctx, store, parts.Of(store)
 	c.reader.Follow(c.parts.States, queue, state{c}, skippedWarning)

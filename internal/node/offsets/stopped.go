@@ -11,14 +11,14 @@ import (
 
 // Maintain stands in for the node of a writable store: it saves the records of commits to the file before retention
 // deletes them. The store must not be replicated, and its retention must still be paused. The caller calls finish
-// before it closes the store. That saves the file once more, in case the disk had no space before the deletion.
+// before it closes the store, unless that is nil because there is nothing to save. It saves the file once more, in case
+// the disk had no space before the deletion.
 func Maintain(
 	ctx context.Context, store *warmlog.Store, epochs positions.History, warn *slog.Logger,
 ) (finish func() error, _ error) {
-	nothing := func() error { return nil }
 	log := &storeLog{stoppedMaster{stopped(epochs)}, store.Replica(), parts.Of(store)}
 	if !log.HasRecords() {
-		return nothing, nil
+		return nil, nil
 	}
 	o := Options{Dir: store.Dir(), Moved: func(string) {}, Urgent: func() {}, ShareNow: func() {}, Logger: warn}
 	t, _, err := Load(o)
@@ -26,7 +26,7 @@ func Maintain(
 		return nil, err
 	}
 	if t.isFromRocketMQ { // the records no longer count
-		return nothing, nil
+		return nil, nil
 	}
 	t.Attach(ctx, log, log.End())
 	return func() error {
