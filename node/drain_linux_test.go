@@ -3,6 +3,7 @@ package node_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -15,6 +16,7 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
@@ -264,6 +266,42 @@ func TestFullNodeStillRecognizesDuplicates(t *testing.T) {
 	if _, err := m.Append(t.Context(), keyed); !errors.Is(err, warmlog.ErrNoSpace) {
 		t.Errorf("a new key gets %v", err)
 	}
+}
+
+func TestMasterAboveItsLimitRecognizesTheDuplicatesOfManyCallers(t *testing.T) {
+	t.Parallel()
+	const callers = 64
+	m, slave := newPair(t, func(m *member) {
+		m.options.Store.Deduplication.Window = time.Hour
+		m.options.Replication.Acks = 1
+	})
+	m.dir = tempdir.OnDisk(t)
+	m.open()
+	slave.open()
+	waitfor.Call(t, "the master", m.Ready)
+	send := func(key string, caller int) (warmlog.Appended, error) {
+		return m.Append(t.Context(), &message.Message{Topic: topic, UniqueKey: fmt.Sprint(key, caller)})
+	}
+	var first [callers]warmlog.Appended
+	for caller := range first {
+		var err error
+		first[caller], err = send("first", caller)
+		storetest.Must(t, err)
+	}
+	storetest.Must(t, m.Store().SetRetention(warmlog.Retention{RefuseAbove: 1}))
+	waitfor.True(t, "a disk above its limit", func() bool { return errors.Is(m.Store().Health(), warmlog.ErrNoSpace) })
+	var all sync.WaitGroup
+	for caller, want := range first {
+		all.Go(func() {
+			if _, err := send("second", caller); !errors.Is(err, warmlog.ErrNoSpace) {
+				t.Errorf("a new key gets %v", err)
+			}
+			if got, err := send("first", caller); err != nil || !got.Duplicate || got.QueueOffset != want.QueueOffset {
+				t.Errorf("the retry gets %+v, %v, want the place %+v", got, err, want)
+			}
+		})
+	}
+	all.Wait()
 }
 
 // The duplicate is left out, so another record begins the append.
