@@ -92,11 +92,15 @@ func (w *workQueue) hasNoLag(p *process) error {
 	return w.isIdle(w.handles[p])
 }
 
-// isIdle returns an error unless each call of a master's group reports that no job is left.
+// isIdle returns an error unless each call of a master's group reports that no job of the topic is left. Groups with
+// the same name share their state, so Lags also lists the topics of other features, which have their own goals.
 func (w *workQueue) isIdle(handle *group.Group) error {
 	ctx := w.r.ctx
 	lags, err := handle.Lags(ctx)
 	for _, lag := range lags {
+		if lag.Topic != w.name {
+			continue
+		}
 		count, _, counting := handle.Backlog(ctx, w.name, lag.QueueID)
 		at, locating := handle.Position(ctx, w.name, lag.QueueID)
 		if err := errors.Join(counting, locating); err != nil {
