@@ -189,9 +189,11 @@ func (p *process) open() {
 	switch {
 	case p.isDead:
 	case err == nil:
-		p.serving = p
 		for _, loop := range p.r.loops {
 			loop(p)
+		}
+		if !p.isDead { // opening a group can wait for a sync, and clients use the groups
+			p.serving = p
 		}
 		p.Store().ResumeRetention() // its groups are open
 	case p.isFull && p.isNew() && (errors.Is(err, warmlog.ErrNoSpace) || fsutil.NoSpace(err)):
