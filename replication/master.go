@@ -75,6 +75,7 @@ func (m *master) attach() {
 	m.n.log.SetReplicas(m.admit, held)
 	m.n.parts.Retention.SetSlowestSlave(m.n.slowestSlave)
 	m.n.parts.Retention.SetSlowestExpectedSlave(m.n.slowestExpectedSlave)
+	m.n.parts.Retention.SetLatestSlaveBegin(m.latestSlaveBegin)
 }
 
 // serve lets slaves follow. continues: the log has every record that this node has ever sent.

@@ -26,6 +26,7 @@ type peer struct {
 	written atomic.Int64 // physical offset up to which a slave has the log, or a master shows it; -1: unknown
 	flushed atomic.Int64 // the same on disk
 	sent    atomic.Int64 // physical offset up to which it was sent the log
+	begin   atomic.Int64 // physical offset at which the log of a slave begins, or 0: see server.noteBegin
 	heard   atomic.Int64 // clock time when something was received last
 	bytes   atomic.Int64 // of the log, sent or received
 	awaited atomic.Int64 // physical offset from which on a master keeps its log for absent slaves

@@ -29,6 +29,25 @@ func (n *Node) slowestSlave() int64 {
 	return end
 }
 
+// noteBegin records where the log of a slave begins. The slave may lack waiting work below that offset, which the
+// master then appends again: see keeppoint.go in internal/store/retention.
+func (s *server) noteBegin(w *welcome) {
+	if !w.StartOver && s.them.Min > s.n.log.Ends().Min {
+		s.peer.begin.Store(min(s.them.Min, w.From))
+		s.n.parts.Retention.FollowEnd()
+	}
+}
+
+// latestSlaveBegin returns the highest offset that noteBegin has recorded for a connected slave, or 0.
+func (m *master) latestSlaveBegin() (begin int64) {
+	for _, p := range *m.joined.Load() {
+		if !p.gone.Load() {
+			begin = max(begin, p.begin.Load())
+		}
+	}
+	return begin
+}
+
 // slowestExpectedSlave is slowestSlave with the expected slaves that are not connected.
 //
 // Each node answers, because each may be the master when such a slave returns. A slave knows the answer from its

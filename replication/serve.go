@@ -194,6 +194,7 @@ func (s *server) serveSlave(ctx context.Context) (err error) {
 		}
 		s.n.faults.Observe(fault.Refusing, caller(s.link.conn, s.them.Name), nil)
 		s.n.o.Logger.Info("a slave has connected", "slave", s.them.Name, "address", s.peer.address, "from", w.From)
+		s.noteBegin(&w)
 		s.link.work.Go(func() { s.announceAwaited(ctx, w.Awaited) })
 		s.awaitDocuments(ctx, &w)
 		return s.stream(ctx, w.From)

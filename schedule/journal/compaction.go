@@ -105,8 +105,11 @@ func (s *State) hold(ctx context.Context, physical int64) error {
 
 // target returns the physical offset below which the log is to be freed, or 0. See [warmlog.Replica.SetCompactor].
 func (s *State) target(below int64, forced bool, end int64) int64 {
-	segment := s.j.store.SegmentSize()
+	segment, slaveBegin := s.j.store.SegmentSize(), s.j.parts.Retention.LatestSlaveBegin()
 	switch {
+	case below == 0 && slaveBegin > s.head.KeepPoint:
+		// A slave lacks a part of the state, and would lose it as the next master.
+		return slaveBegin
 	case below == 0 && end-s.head.KeepPoint > 2*segment+2*(s.live+s.j.ledger.HeldBytes()):
 		// The keep point follows the end of the log, because slaves cannot raise it.
 		return end - segment

@@ -5,9 +5,24 @@ import "context"
 // Only a master raises the keep point of the journal, by records that a full slave cannot store. Two things keep such a
 // slave from waiting for ever: the master raises the keep point as the log grows, and it tells the slave its keep
 // point.
+//
+// The log of a slave can also begin above the keep point. It has then deleted waiting work whose copies were removed
+// with an abandoned epoch, and would lose that work as the next master. So the master raises the keep point to the
+// beginning of each slave's log, which gives the slave new copies.
 
-// FollowEnd makes RetentionLoop raise the keep point of a master's journal if that is far behind the end of the log, as
-// each run does. It deletes nothing, and does not block.
+// SetLatestSlaveBegin sets the function that [Manager.LatestSlaveBegin] calls.
+func (m *Manager) SetLatestSlaveBegin(begin func() int64) { m.latestSlaveBegin.Store(&begin) }
+
+// LatestSlaveBegin returns a physical offset below which a connected slave lacks records of this log, or 0.
+func (m *Manager) LatestSlaveBegin() int64 {
+	if begin := m.latestSlaveBegin.Load(); begin != nil {
+		return (*begin)()
+	}
+	return 0
+}
+
+// FollowEnd makes RetentionLoop raise the keep point of a master's journal if that is far behind the end of the log or
+// below the log of a slave, as each run does. It deletes nothing, and does not block.
 func (m *Manager) FollowEnd() {
 	select {
 	case m.grown <- struct{}{}:

@@ -149,6 +149,7 @@ type Manager struct {
 	mastersKeepPoint atomic.Int64
 	slowestSlave     atomic.Pointer[func() int64]
 	slowestExpected  atomic.Pointer[func() int64]
+	latestSlaveBegin atomic.Pointer[func() int64]
 	unused           atomic.Pointer[span] // the last deleted segments without live records: see Extent.Unused
 	keptBy           atomic.Pointer[string]
 
