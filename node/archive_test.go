@@ -474,11 +474,36 @@ func TestTopicThatExpiresInTheArchiveExpiresAtALongerSlave(t *testing.T) {
 		time.Sleep(age + time.Second)
 		waitfor.Call(t, "the expiry in the archive", p.master.Store().FlushArchive)
 		p.master.retains()
-		p.slave.follows(p.master)
-		for _, m := range p.both() {
-			if first, end, err := m.Store().QueueBounds(t.Context(), "brief", 0); first != 3 || end != 3 {
-				t.Errorf("%s has the messages from %d to %d: %v", m.self().Name, first, end, err)
-			}
+		p.hasBounds("brief", 3, 3)
+	})
+}
+
+// hasBounds checks the bounds of queue 0 of a topic at both nodes, once the slave has the log of the master.
+func (p *archivedPair) hasBounds(topic string, wantFirst, wantEnd int64) {
+	p.t.Helper()
+	p.slave.follows(p.master)
+	for _, m := range p.both() {
+		if first, end, err := m.Store().QueueBounds(p.t.Context(), topic, 0); first != wantFirst || end != wantEnd {
+			p.t.Errorf("%s has the messages from %d to %d: %v", m.self().Name, first, end, err)
 		}
+	}
+}
+
+func TestAgeOfATopicAppliesAtALongerSlaveWhileTheLogOfTheMasterIsYoung(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		const age = time.Minute
+		p := fillArchived(t, func(m *member) {
+			m.options.Store.Retention.TopicMaxAge = map[string]time.Duration{"brief": age}
+		})
+		p.restartSlave(withoutLimits)
+		storetest.Append(t, p.master.Store(), "brief", 0, 0, 3)
+		p.settle()
+		time.Sleep(age / 2)
+		storetest.Append(t, p.master.Store(), "brief", 0, 3, 2)
+		p.master.fill("later", filled)
+		p.settle()
+		time.Sleep(age/2 + time.Second)
+		waitfor.Call(t, "the expiry in the archive", p.master.Store().FlushArchive)
+		p.hasBounds("brief", 3, 5)
 	})
 }

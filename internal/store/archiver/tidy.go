@@ -80,7 +80,7 @@ func (w *writer) expire(
 			return ages, nil, err
 		}
 		if first := d.Queues[name].First; first > before.First {
-			losses = append(losses, retention.Loss{Queue: name, From: before.First, To: first})
+			losses = append(losses, retention.Loss{Queue: name, From: before.First, To: first, Point: points[age]})
 		}
 	}
 	d.Start = max(d.Start, points[w.options.MaxAge]) // the age of a topic holds for all sources

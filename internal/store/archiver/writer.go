@@ -51,7 +51,8 @@ type writer struct {
 	unrecorded *archived.Root
 	recordEnd  int64         // physical offset after the record of base, if that is not published yet, or else 0
 	withdrawn  archived.Head // is withdrawn when base is published
-	onRecord   func()        // reports an expiry once it has its record; may be nil
+
+	onRecord func(context.Context) // completes an expiry once it has its record; may be nil
 
 	published atomic.Pointer[archived.Root]
 	outdated  atomic.Int64 // see archived.Swept
@@ -271,7 +272,7 @@ func (w *writer) finish(ctx context.Context) error {
 		}
 		w.base, w.recordEnd, w.unrecorded = r, end, nil
 		if w.setOffered(r.Head, w.term); w.onRecord != nil {
-			w.onRecord()
+			w.onRecord(ctx)
 		}
 	}
 	if w.recordEnd == 0 || o.Log.Max() < w.recordEnd || !w.leads() {

@@ -113,23 +113,27 @@ func (m *Manager) ArchiveAges(ctx context.Context) (_ ArchiveAges, apply bool) {
 type Loss struct {
 	Queue    consumequeue.Named
 	From, To int64
+	Point    int64 // a physical offset that separates them from the later messages
 }
 
 var errAgesChanged = errors.New("the ages have changed during an expiry, which is repeated")
 
 // AnnounceExpiry is called before messages expire in the archive. It reports those that groups have not read, and
 // returns the function to call afterwards. After an error they must stay.
-func (m *Manager) AnnounceExpiry(ctx context.Context, ages ArchiveAges, losses []Loss) (done func(), _ error) {
+func (m *Manager) AnnounceExpiry(
+	ctx context.Context, ages ArchiveAges, losses []Loss,
+) (done func(context.Context), _ error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r := &run{Manager: m, applied: ages.limits, origin: ages.origin}
+	term := m.options.Trimmer.Term()
 	reports, err := r.describeLosses(ctx, ages, losses)
 	for _, e := range reports {
 		err = cmp.Or(err, r.notify(m.options.UnreadExpiring, e))
 	}
 	points := make([]trim.Point, len(losses))
 	for i, l := range losses {
-		points[i] = trim.Point{Topic: l.Queue.Topic, QueueID: l.Queue.ID}
+		points[i] = trim.Point{Topic: l.Queue.Topic, QueueID: l.Queue.ID, Physical: l.Point}
 	}
 	if err = cmp.Or(err, m.saveBeforeTrim(ctx, points), m.updateAges()); err != nil {
 		return nil, err
@@ -138,14 +142,35 @@ func (m *Manager) AnnounceExpiry(ctx context.Context, ages ArchiveAges, losses [
 	if !m.areAgesKnown() || hasChanged || m.lengthened.Load() != ages.origin.lengthened {
 		return nil, errAgesChanged
 	}
-	return func() {
+	return func(ctx context.Context) {
 		m.mu.Lock() // the callbacks of the user come one by one
 		defer m.mu.Unlock()
+		r.trimAtOtherNodes(ctx, term, points)
 		for _, e := range reports {
 			m.warnUnread(&e)
 			_ = m.notify(m.options.UnreadExpired, e) // fails only if the store closes
 		}
 	}, nil
+}
+
+// trimAtOtherNodes appends the points of an expiry in the archive, for the topics that have an age of their own.
+//
+// Such an age holds for all nodes, but a node with a longer log shows the messages until it gets a trim record.
+// expireQueues cannot be relied on for that. It knows no store time below this log, so it waits until the beginning of
+// the log is old, too. That may never happen, or only after the user has raised the age.
+func (r *run) trimAtOtherNodes(ctx context.Context, term int64, points []trim.Point) {
+	o := &r.options
+	points = slices.DeleteFunc(points, func(p trim.Point) bool { return r.ownAge(p.Topic) == 0 })
+	if len(points) == 0 || !o.Queues.Sources().HasOthers() {
+		return
+	}
+	err := o.Host.WhileOpen(func() error {
+		_, err := o.Trimmer.AppendPoints(ctx, term, points)
+		return err
+	})
+	if err != nil && ctx.Err() == nil { // the next expiry in each queue covers its point
+		o.Logger.Warn("cannot trim the expired messages of the archive; other nodes may still show them", "error", err)
+	}
 }
 
 // describeLosses returns a report for each age at which groups lose unread messages in the archive.
