@@ -507,3 +507,51 @@ func TestAgeOfATopicAppliesAtALongerSlaveWhileTheLogOfTheMasterIsYoung(t *testin
 		p.hasBounds("brief", 3, 5)
 	})
 }
+
+func TestLimitsTrimMessagesThatOnlyALongerSlaveStillShows(t *testing.T) {
+	bubble.Each(t, map[string]func(*member){
+		"consumed": func(m *member) {
+			storetest.Must(m.t, m.Commit("brief", group, 0, 2))
+			limits := m.options.Store.Retention
+			limits.TrimConsumed = []string{"brief"}
+			storetest.Must(m.t, m.Store().SetRetention(limits))
+		},
+		"count": func(m *member) {
+			storetest.Must(m.t, m.ChangeTopic(m.t.Context(), "brief", func(topic *node.Topic) error {
+				topic.MaxMessages = 1
+				return nil
+			}))
+		},
+	}, func(t *testing.T, limit func(*member)) {
+		const grace = time.Minute
+		p := fillArchived(t, func(m *member) { m.options.Store.Archive.Grace = grace })
+		storetest.Append(t, p.master.Store(), "brief", 0, 0, 3)
+		p.master.close()
+		p.master.with(withoutLimits).open()
+		p.slave.follows(p.master)
+		p.master.fill("later", filled)
+		waitfor.Call(t, "the upload", p.master.Store().FlushArchive)
+		p.slave.follows(p.master)
+		p.slave.retains()
+
+		// The fail-over takes the trim back at the former master, but the archive has already applied it.
+		p.slave.close()
+		storetest.Must(t, p.master.Trim(t.Context(), "brief", 0, 2))
+		waitfor.Call(t, "the trim in the archive", p.master.Store().FlushArchive)
+		time.Sleep(3 * grace)
+		p.master.close()
+		p.slave.open()
+		p.failOver()
+		waitfor.Call(t, "the new archive", p.master.Store().FlushArchive)
+		time.Sleep(exchange)
+
+		limit(p.master)
+		p.master.retains()
+		p.slave.follows(p.master)
+		storetest.Must(t, p.slave.Store().Dispatch(t.Context()))
+		q, _ := parts.Of(p.slave.Store()).Queues.Recorded().Find("brief", 0) // only a record lets it free the space
+		if first, _, err := q.Bounds(t.Context()); first != 2 {
+			t.Errorf("the slave has the messages from %d on: %v", first, err)
+		}
+	})
+}

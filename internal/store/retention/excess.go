@@ -94,7 +94,7 @@ func (r *run) excessOf(ctx context.Context, q view.Queue, size Size) (e excess, 
 	if err != nil {
 		return e, false, err
 	}
-	if first <= b.First {
+	if first <= b.Shown {
 		m.fitsUpTo = end
 		return e, false, nil
 	}

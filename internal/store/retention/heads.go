@@ -88,7 +88,7 @@ func (s expirySearch) find(ctx context.Context) (int64, error) {
 		return point, err
 	}
 	b, err := s.queue.Beginning(ctx)
-	if err != nil || !b.IsShownElsewhere {
+	if err != nil || b.Shown == b.Local {
 		return 0, err
 	}
 	return s.logMin, nil

@@ -42,7 +42,7 @@ func (s *slowest) point(ctx context.Context) (p trim.Point, ok bool, err error) 
 	if err != nil || s.highest > end {
 		return p, false, err
 	}
-	if b, err := s.queue.Beginning(ctx); err != nil || s.saved <= b.First {
+	if b, err := s.queue.Beginning(ctx); err != nil || s.saved <= b.Shown {
 		return p, false, err
 	}
 	p, ok, err = s.queue.PointAt(ctx, s.saved)

@@ -17,8 +17,9 @@ type Beginning struct {
 	Older []sources.Older
 	// IsReported is set if First can only lack what those nodes have deleted in the last moments.
 	IsReported bool
-	// IsShownElsewhere is set if a trim up to Local may remove messages, also those of [sources.Older.Outlived].
-	IsShownElsewhere bool
+	// Shown is like First, but includes the messages of [sources.Older.Outlived]. A trim below a higher offset is needed
+	// even if the archive has nothing to remove, because another node would go on showing its messages.
+	Shown int64
 }
 
 // IsSupplied reports whether a master can fetch the messages of one of the older nodes.
@@ -48,7 +49,7 @@ func (q Queue) Name() consumequeue.Named { return consumequeue.Named{Topic: q.To
 // Beginning returns where the queue begins in the group.
 func (q Queue) Beginning(ctx context.Context) (Beginning, error) {
 	low, _, err := q.Bounds(ctx)
-	b := Beginning{First: low, Local: low, IsReported: true}
+	b := Beginning{First: low, Local: low, Shown: low, IsReported: true}
 	if err != nil || low == 0 {
 		return b, err
 	}
@@ -59,7 +60,7 @@ func (q Queue) Beginning(ctx context.Context) (Beginning, error) {
 	trimmed, err := q.trimmedUpTo(ctx, low)
 	trimmed = max(trimmed, q.all.firstCounted(ctx, q.Topic(), q.ID()))
 	for _, node := range older {
-		b.IsShownElsewhere = b.IsShownElsewhere || max(node.First-node.Outlived, trimmed) < low
+		b.Shown = min(b.Shown, max(node.First-node.Outlived, trimmed))
 		if node.First = max(node.First, trimmed); node.First < low {
 			b.Older = append(b.Older, node)
 			b.First, b.IsReported = min(b.First, node.First), b.IsReported && node.IsReported
