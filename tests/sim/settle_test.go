@@ -234,7 +234,8 @@ func (r *run) hasFreed(p *process) error {
 	// The state of work queues keeps a segment until a copy frees more than it takes.
 	// MaxAge ends the segment of each such copy, and keeps it until the slaves have had time to get its end.
 	isJustRolled := r.limits.hasAge && s.Written%r.segment == 0
-	if s.Segments > 2 || s.Segments > 1 && s.KeptBy == "" && !isJustRolled {
+	hasTooMany := s.Segments > 2 || s.Segments > 1 && s.KeptBy == "" && !isJustRolled
+	if hasTooMany && !r.awaitsFullSlave(p, s.Min) {
 		return fmt.Errorf("the log has %d segments, kept by %q", s.Segments, s.KeptBy)
 	}
 	size := s.Written - s.Min
@@ -243,4 +244,16 @@ func (r *run) hasFreed(p *process) error {
 		return fmt.Errorf("the only segment keeps %d bytes, and the disk has %d", size, free)
 	}
 	return nil
+}
+
+// awaitsFullSlave reports whether the log of a slave with a full disk ends in the oldest segment of a node, which
+// starts at begin. That segment and all later ones stay, because the slave would have to start over without them.
+func (r *run) awaitsFullSlave(p *process, begin int64) bool {
+	return slices.ContainsFunc(r.running(), func(slave *process) bool {
+		if slave == p || !slave.isFull {
+			return false
+		}
+		s := slave.Store().Stats()
+		return s.Written >= begin && s.OnDisk.Durable < begin+r.segment
+	})
 }
