@@ -137,3 +137,38 @@ func TestCommitAtAMasterThatHidesItsEpochLasts(t *testing.T) {
 		master.hasOffset(10)
 	})
 }
+
+// The consumer asks and reads at a master that still hides the end of its log, and commits when that is confirmed.
+func TestReadAtAMasterThatHidesItsEpochCountsForALaterCommit(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		master, slave := openPair(t, synchronous)
+		master.fill("first", 5)
+		master.commit(5)
+		storetest.Must(t, master.SetAcks(t.Context(), 0)) // a new epoch, in which the consumer is not seen
+		master.fill("second", 5)
+		storetest.Must(t, master.SetAcks(t.Context(), 1))
+		slave.follows(master)
+		master.fill("third", 1)
+		master.machine.SetFault(slave.machine, memnet.Fault{Cut: memnet.Silent})
+		_, err := master.Append(t.Context(), &message.Message{Topic: topic})
+		if !errors.Is(err, replication.ErrNotHeld) {
+			t.Fatalf("an append without a slave: %v", err)
+		}
+		slave.close()
+		master.machine.SetFault(slave.machine, memnet.Fault{})
+		storetest.Must(t, master.SetAcks(t.Context(), 2)) // the epoch that is hidden
+
+		read := master.tryPull(t.Context(), node.PullRequest{Topic: topic, Offset: master.offset()})
+		if read.err != nil || read.NextOffset != 11 {
+			t.Fatalf("the master shows %+v", read)
+		}
+		slave.open()
+		master.newSlave("c").open()
+		waitfor.Call(t, "the slaves", master.Replication().WaitForSlaves)
+		master.fill("new", 1)
+		master.commit(read.NextOffset)
+		if offset := master.offset(); offset != read.NextOffset {
+			t.Errorf("the group is at %d, want %d", offset, read.NextOffset)
+		}
+	})
+}

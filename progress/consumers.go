@@ -44,14 +44,14 @@ type Consumers struct {
 	rocketmq reported                     // guarded by mu
 
 	epoch  int64            // guarded by mu
-	epochs int64            // calls of SetEpoch; guarded by mu
+	epochs int64            // calls of SetEpoch and NoteNewEpoch; guarded by mu
 	ends   EpochEndFunc     // guarded by mu
 	queues positions.Queues // nil unless the table belongs to a node; guarded by mu
 
 	wake    func(positions.Key) // see positions.Table.SetWake; guarded by mu
 	setback func(topic string)  // see positions.Table.SetSetback; guarded by mu
 
-	epochBegan time.Time    // at the last call of SetEpoch; guarded by mu
+	epochBegan time.Time    // when epoch was last set; guarded by mu
 	moves      atomic.Int64 // grows when a consumer may have to return; changed with mu held
 
 	// The changes since the table was loaded that the log of a node lacks. Both are guarded by mu.
@@ -298,8 +298,12 @@ func (c *Consumers) Epoch(topic, group string, queue int32) (epoch int64, ok boo
 func (c *Consumers) SetEpoch(epoch int64, ends EpochEndFunc) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.epoch, c.ends, c.epochBegan = epoch, ends, c.now()
 	c.epochs++
+	c.showEpochLocked(epoch, ends)
+}
+
+func (c *Consumers) showEpochLocked(epoch int64, ends EpochEndFunc) {
+	c.epoch, c.ends, c.epochBegan = epoch, ends, c.now()
 	c.moves.Add(1)
 	for _, queues := range c.groups {
 		for _, s := range queues {

@@ -26,6 +26,19 @@ func (c nodeTable) SetSetback(setback func(topic string)) {
 	c.setback = setback
 }
 
+func (c nodeTable) NoteNewEpoch() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.epochs++
+	c.moves.Add(1)
+}
+
+func (c nodeTable) ShowEpoch(epoch int64, ends func(topic string, queue int32, epoch int64) (int64, bool)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.showEpochLocked(epoch, ends)
+}
+
 func (c nodeTable) File(source positions.Source) *Offsets { return c.offsets(&source) }
 
 func (nodeTable) SourceOf(file *Offsets) (_ *positions.Source, isOwn bool) {

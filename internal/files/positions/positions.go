@@ -123,6 +123,11 @@ type Table[File any] interface {
 	// SetSetback sets a function that is called like that of SetWake, whenever a group gets its first offset in a
 	// topic, or a lower one.
 	SetSetback(func(topic string))
+	// NoteNewEpoch is called when the log has got a new epoch, which it may still hide. The earlier reads and requests
+	// for offsets may concern other messages, so they no longer make a commit count.
+	NoteNewEpoch()
+	// ShowEpoch is progress.Consumers.SetEpoch without NoteNewEpoch, for the epoch in which the visible log ends.
+	ShowEpoch(epoch int64, ends func(topic string, queue int32, epoch int64) (offset int64, ok bool))
 	// File returns the table as the content of a file.
 	File(Source) File
 	// DeletionBytes returns how much of that file describes deleted topics and groups.

@@ -118,13 +118,18 @@ func (t *Table) followLocked(ctx context.Context) error {
 	if err := t.adoptLocked(ctx, next.history); err != nil {
 		return err
 	}
+	// A log that only shows more of its epochs keeps the messages that were read. Those reads must go on counting, or
+	// the commits of a consumer that has begun at a master with a hidden epoch would be ignored.
+	if last == nil || !last.history.EndsLike(next.history) || next.shown.Number < last.shown.Number {
+		t.positions.NoteNewEpoch()
+	}
 	if isShownAnew {
 		if t.log.Dispatched() < next.shown.Start { // pulls wait here, and need only the records of earlier epochs
 			if err := t.log.Dispatch(ctx); err != nil {
 				return err // the ends of the queues in earlier epochs are not known
 			}
 		}
-		t.consumers.SetEpoch(next.shown.Number, t.epochEnd)
+		t.positions.ShowEpoch(next.shown.Number, t.epochEnd)
 		t.passForkLocked(next.shown.Number)
 		t.epoch.Store(next.shown.Number)
 		t.epochs.Add(1)
