@@ -103,3 +103,17 @@ func TestReplacedMasterCopiesTheCommitsThatItsSlaveHasOnlyAsRecords(t *testing.T
 		master.hasOffset(5)
 	})
 }
+
+// The master returns before the slave would send the offsets that it has got at the stop.
+func TestReplacedMasterGetsTheCommitsOfItsPlannedStop(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		master, slave := openPair(t, synchronous)
+		master.fill("old", 10)
+		master.commit(5)
+		master.close()
+		master.replaceDisk(slave)
+		if offset := master.offset(); offset != 5 {
+			t.Errorf("the group is at %d, want 5", offset)
+		}
+	})
+}

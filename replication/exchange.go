@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"github.com/warmlog/warmlog/internal/store/work"
 )
 
 const (
@@ -91,8 +93,19 @@ func (x *exchange) run(ctx context.Context) {
 	}
 }
 
-// send sends the documents that the other node may lack, on a connection without run.
-func (x *exchange) send() error { return x.sendNewer(context.Background()) }
+// send sends the documents to a node that is about to lead, on a connection without run.
+//
+// It first updates the offsets, which a node otherwise sends only at intervals. The other node may have lost its disk.
+// It then ignores its own last document as outdated, and gets the commits in it only through the table of this node.
+func (x *exchange) send() error {
+	updated, done := context.WithTimeout(x.n.ctx, maxDocumentsFirst) // the table can wait for the repair of a record
+	x.link.work.Go(func() {
+		defer done()
+		x.n.parts.States.UpdateDocument(work.OffsetQueue)
+	})
+	<-updated.Done()
+	return x.sendNewer(context.Background())
+}
 
 // sendNewer sends the documents that the other node may lack.
 func (x *exchange) sendNewer(ctx context.Context) error {

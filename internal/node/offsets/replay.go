@@ -47,7 +47,8 @@ func (t state) Prepare(ctx context.Context) error {
 // Snapshot saves the file. No record is appended again, so an idle group keeps no segment.
 func (t state) Snapshot(statelog.Mark) func(context.Context) error { return t.saveChanges }
 
-// Share is called before another node copies the log without the older records of commits.
+// Share is called before another node copies the log without the older records of commits, and before a node that is
+// about to lead copies the documents.
 func (t state) Share() { t.options.ShareNow() }
 
 // CatchUp applies the new records of commits, and the entries of other nodes that have waited for them.

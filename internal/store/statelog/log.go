@@ -87,6 +87,16 @@ func (l *Log) Share(ctx context.Context, queue int32) (isShared bool, err error)
 	return isShared, nil
 }
 
+// UpdateDocument replaces the document of the state in a queue by the present state. Unlike [Log.Share] it saves
+// nothing.
+func (l *Log) UpdateDocument(queue int32) {
+	for _, r := range l.all() {
+		if state, ok := r.state.(Sharer); ok && r.queue == queue {
+			state.Share()
+		}
+	}
+}
+
 // Repaired is called after corrupt bytes between two physical offsets were repaired. It does not wait for the readers,
 // which may be waiting for that repair.
 func (l *Log) Repaired(from, to int64) {
