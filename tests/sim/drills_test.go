@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/testing/memlease"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
+	"github.com/warmlog/warmlog/replication"
 )
 
 // brief is the longest pause of a producer that the manual calls brief. It allows for the delays that the runtime adds,
@@ -78,19 +79,29 @@ func (r *run) awaitHealth() {
 	}
 }
 
-// awaitCopies waits until all nodes follow, and the master reports that they have the log that it had then.
+// awaitCopies waits until all nodes follow, and the master reports that they have the log that it had then. A slave
+// that connects again must catch up anew before it vouches for its log, so the wait then begins again.
 func (r *run) awaitCopies() {
 	r.awaitVoters()
 	r.await(r.running, goal{name: "leads", isUrgent: true, check: r.follows})
-	end := r.leader().Status().Replication.Written
+	then := r.leader().Status().Replication
 	r.await(r.onlyLeader, goal{name: "leads", isUrgent: true, check: func(p *process) error {
-		for _, s := range p.Status().Replication.Slaves {
-			if !s.Connected || s.Written == nil || *s.Written < end {
-				return fmt.Errorf("%s has not reported the log up to %d", s.Name, end)
+		now := p.Status().Replication
+		if !slices.EqualFunc(then.Slaves, now.Slaves, isSameConnection) {
+			then = now
+		}
+		for _, s := range now.Slaves {
+			if !s.Connected || s.Written == nil || *s.Written < then.Written {
+				return fmt.Errorf("%s has not reported the log up to %d", s.Name, then.Written)
 			}
 		}
 		return nil
 	}})
+}
+
+// isSameConnection reports whether a slave still has the connection on which it followed in an earlier status.
+func isSameConnection(then, now replication.Slave) bool {
+	return then.Written != nil && then.Address == now.Address
 }
 
 // withPauses causes a fault, and lets it last. No producer may pause for longer than a limit meanwhile.
