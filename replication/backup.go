@@ -3,6 +3,7 @@ package replication
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/snapshot"
@@ -26,11 +27,7 @@ func (n *Node) expiredUpTo(w *welcome) (int64, error) {
 		return w.Shared, nil
 	}
 	paths := layout.Store(n.log.Dir())
-	recorded, isBackup := snapshot.Origin(paths, own.End)
-	var origin epochs
-	if json.Unmarshal(recorded, &origin) != nil {
-		origin = nil
-	}
+	origin, isBackup := n.origin()
 	// Below their first epochs all logs seem to share their history. That proves nothing, and refutes nothing.
 	switch shared := w.Epochs.Shared(origin, own.End); {
 	case shared == own.End && len(origin) > 0 && origin[0].Start < own.End:
@@ -42,4 +39,27 @@ func (n *Node) expiredUpTo(w *welcome) (int64, error) {
 	n.o.Logger.Warn("this log ends below the other one, and may be that of another group: it is moved to quarantine",
 		"node", w.Name, "from", own.Min, "to", own.End, "quarantine", paths.Quarantine())
 	return own.Min, nil
+}
+
+// epochsSharedWith returns the epochs that a restored backup gets from another log before it leads, or nil.
+//
+// Usually the bytes that both logs have show that they belong together. If the other log ends below the backup, there
+// are none, and the epochs of the backup's source must show that it is an earlier part of the same log. Without a
+// common epoch, the new master would refuse that node for ever.
+func (n *Node) epochsSharedWith(other *core.History) epochs {
+	origin, _ := n.origin()
+	isCovered := len(origin) > 0 && origin[0].Start < other.End && other.End <= n.log.Ends().Written
+	if !isCovered || origin.Shared(other.Epochs, other.End) != other.End {
+		return nil
+	}
+	return slices.DeleteFunc(origin, func(e core.Epoch) bool { return !slices.ContainsFunc(other.Epochs, e.Is) })
+}
+
+// origin returns the epochs that the source of a restored backup had, or nil if they are unknown.
+func (n *Node) origin() (es epochs, isBackup bool) {
+	recorded, isBackup := snapshot.Origin(layout.Store(n.log.Dir()), n.log.Ends().Written)
+	if json.Unmarshal(recorded, &es) != nil {
+		return nil, isBackup
+	}
+	return es, isBackup
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -47,18 +48,19 @@ func isInQuarantine(t *testing.T, dir, text string) bool {
 	return false
 }
 
-// outgrow lets the members delete their first two segments.
+// outgrow lets the running members delete their first two segments.
 func (g *group) outgrow() {
 	g.t.Helper()
-	master := g.converge(g.members...)
+	running := slices.DeleteFunc(slices.Clone(g.members), func(m *machine) bool { return m.node == nil })
+	master := g.converge(running...)
 	size := master.store.SegmentSize()
 	for master.store.Replica().Ends().Written < 2*size+size/2 {
 		_, err := master.store.Append(g.t.Context(), storetest.Message("padding", 0, 0, int(size/2-1000)))
 		must(g.t, err)
 	}
-	g.converge(g.members...)
+	g.converge(running...)
 	g.ledger.forget(0)
-	for _, m := range g.members {
+	for _, m := range running {
 		m.limit(warmlog.Retention{MaxBytes: 1})
 		g.await("a log that begins later", func() bool { return m.store.Replica().Ends().Min >= 2*size })
 	}
@@ -96,6 +98,31 @@ func TestBackupBelowTheOldestSegmentIsRestored(t *testing.T) {
 				}))
 			}
 		}
+	}
+}
+
+// No byte shows that the two logs belong together, so the origin of the backup must.
+func TestRestoredMasterAdmitsASlaveBelowItsOldestSegment(t *testing.T) {
+	for mode, ttl := range bothModes {
+		t.Run(mode, inBubble(func(t *testing.T) {
+			g := startGroup(t, groupOptions{size: 2, ttl: ttl})
+			master, slave := g.members[0], g.members[1]
+			end := slave.node.Status().Written
+			slave.stop()
+			g.outgrow()
+			if begin := master.store.Replica().Ends().Min; begin <= end {
+				t.Fatalf("the log of the slave ends at %d, and that of the master begins at %d", end, begin)
+			}
+			backup := backUp(t, master.store)
+			master.stop()
+			master.restore(backup)
+			slave.start()
+			master.start()
+			if ttl > 0 {
+				g.await("a forced election", func() bool { return master.promote(true) == nil })
+			}
+			g.converge(master, slave)
+		}))
 	}
 }
 

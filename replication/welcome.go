@@ -121,6 +121,9 @@ func (c *copier) accept(ctx context.Context, w *welcome) error {
 		Keep: w.From, From: w.From, End: w.End, Term: w.Term, Policy: w.Policy, Flush: w.Flush,
 		StartOver: w.StartOver, Removals: w.Removals,
 	}
+	if r := c.result.Report; r != nil && e.Copy && len(e.Epochs) == 0 {
+		e.Epochs = c.n.epochsSharedWith(&r.Log)
+	}
 	if w.StartOver {
 		var err error
 		if e.Keep, err = c.n.expiredUpTo(w); err != nil {
