@@ -61,6 +61,10 @@
 // A static master that starts with an empty, incomplete or restored log waits for all of Options.Replicas. The exact
 // rule is in internal/core/proof.go.
 //
+// A slave with a new disk or a backup has forgotten whether its master was replaced. So a static master with
+// Options.Acks admits it only while that many other slaves follow, or all other nodes answer. If those are lost for
+// good, force [Node.Promote] at the master.
+//
 // A killed node may have acknowledged records that were only in the page cache, which keeps them while the file system
 // stays mounted. Only on Linux can the node find evidence that the file system was not mounted again. For tmpfs, and
 // from Linux 4.14 on for ext4, XFS, btrfs and F2FS if /sys is mounted, that evidence also holds in a new container. For
@@ -122,9 +126,10 @@
 //   - A copy that was made since its last start was written over its files.
 //   - After a kill, its disk has lost writes while it stayed mounted, and the kernel has dropped them from memory.
 //   - It runs on a clone of the volume of a master that was alone in its in-sync set, while that master is down.
-//   - In static mode, only the nodes remember a promotion, or a number of slaves that was raised above 0. A slave with
-//     a new or restored disk has forgotten both. It can then acknowledge messages for a former master that is cut off
-//     from the new one.
+//   - In static mode, only the nodes remember a promotion, or a number of slaves that was raised above 0. A slave whose
+//     files were replaced by an older copy can have forgotten both. It can then acknowledge messages for a former
+//     master that is cut off from the new one. So can a slave with a new disk or a backup, but only if that master
+//     admits it while it waits for no slave, or within Options.DeadAfter of its last contact with the other nodes.
 //   - A promotion cannot ask a slave without Options.Listen, or one that it has never heard of. So list all nodes in
 //     Options.Replicas.
 //

@@ -3,6 +3,7 @@ package replication_test
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -384,6 +385,83 @@ func TestIsolatedLeaderAcknowledgesNothingThatIsLost(t *testing.T) {
 			g.converge(b, c)
 			a.connect()
 			g.converge(a, b, c)
+		}))
+	}
+}
+
+// awaitRefusalOrWelcome waits until the master has decided about a slave that has lost its state. It reports whether
+// the slave is refused.
+func (m *machine) awaitRefusalOrWelcome() (isRefused bool) {
+	m.g.t.Helper()
+	m.g.await("an answer of the master", func() bool {
+		s := m.node.Status()
+		isRefused = strings.Contains(s.State, "new or restored store")
+		return isRefused || s.State == "follows"
+	})
+	return isRefused
+}
+
+// Only the slave that has lost its state could have told the former master of the promotion.
+func TestFormerMasterConfirmsNothingWithASlaveThatHasLostItsState(t *testing.T) {
+	for _, loss := range []string{"new disk", "backup"} {
+		for name, restarts := range map[string]bool{"restarted": true, "cut off": false} {
+			t.Run(loss+"/"+name, inBubble(func(t *testing.T) {
+				g := startGroup(t, groupOptions{size: 3, acks: 1})
+				former, promoted, slave := g.members[0], g.members[1], g.members[2]
+				lose := stateLosses[loss](slave)
+				former.hang()
+				if restarts {
+					former.kill()
+				}
+				must(t, promoted.promote(false))
+				g.confirm(5)
+				slave.kill()
+				lose()
+				former.connect()
+				promoted.cut(former, slave)
+				if restarts {
+					former.start()
+				}
+				slave.start()
+				if !slave.awaitRefusalOrWelcome() {
+					t.Fatal("the slave follows the former master")
+				}
+				if former.send(10) == nil {
+					t.Fatal("the former master has acknowledged a message")
+				}
+				promoted.connect()
+				if master := g.converge(g.members...); master != promoted {
+					t.Errorf("%s is the master", master.name)
+				}
+			}))
+		}
+	}
+}
+
+// The master was not replaced, but cannot know that while its other slave is down.
+func TestSlaveThatHasLostItsStateFollowsOnceTheMasterIsSure(t *testing.T) {
+	for name, remedy := range map[string]func(master, absent *machine){
+		"the other slave returns": func(_, absent *machine) { absent.start() },
+		"force":                   func(master, _ *machine) { must(master.g.t, master.promote(true)) },
+		"a lower number": func(master, _ *machine) {
+			must(master.g.t, master.node.LowerAcks(master.g.t.Context(), 0))
+		},
+	} {
+		t.Run(name, inBubble(func(t *testing.T) {
+			g := startGroup(t, groupOptions{size: 3, acks: 1})
+			master, absent, slave := g.members[0], g.members[1], g.members[2]
+			absent.kill()
+			g.await("a master without that slave", func() bool { return len(master.node.Status().InSync) == 2 })
+			slave.kill()
+			slave.dir = g.tempDir()
+			slave.start()
+			if !slave.awaitRefusalOrWelcome() {
+				t.Fatal("the slave follows")
+			}
+			remedy(master, absent)
+			g.converge(master, slave)
+			g.await("the number of the group", func() bool { return master.node.Acks() == 1 })
+			g.confirm(1)
 		}))
 	}
 }

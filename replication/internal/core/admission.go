@@ -1,9 +1,11 @@
 package core
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 )
 
 func (j Joining) apply(c *Core) {
@@ -12,12 +14,65 @@ func (j Joining) apply(c *Core) {
 	err := errors.New("this node has changed its role")
 	if c.lead != nil && c.lead.next == nil {
 		if err = c.admitReturn(r.Member); err == nil {
+			err = c.admitReset(r)
+		}
+		if err == nil {
 			err = c.admitSlave(r)
 		}
 	}
 	if err != nil {
 		c.do(Refuse{Err: err})
 	}
+}
+
+// admitReset returns why a known node that has lost its state must not follow this leader now, or nil.
+//
+// In static mode, a master that was replaced confirms no record because too many of its slaves have saved the later
+// term. A slave with a new disk or a backup has forgotten that term. So the master first makes sure that there is none:
+// either as many other slaves as a record needs still follow it, or all other nodes answer. The slave must not even
+// copy the log before, because it would then vouch for that log in a promotion.
+func (c *Core) admitReset(r *Report) error {
+	hasLostState := r.Evidence == Doubtful && r.Acks == 0 && !r.Legacy // a welcome would have had the number
+	isKnown := slices.ContainsFunc(c.contacts, func(k contact) bool { return k.isOf(r.Member) })
+	if c.config.Elected || !hasLostState || !isKnown || c.lead.ignoresSilent {
+		return nil
+	}
+	witnesses := 0
+	for _, s := range c.seen.Slaves {
+		if s.Held >= 0 && s.Name != r.Member.Name && c.isRecent(s.Heard) {
+			witnesses++
+		}
+	}
+	k := c.silentBeside(r.Member)
+	c.lead.awaitsSilent = k != nil && witnesses < c.state.Policy.Acks
+	if !c.lead.awaitsSilent {
+		return nil
+	}
+	return fmt.Errorf("it has a new or restored store, so it cannot tell whether %q has replaced this master: "+
+		"start that node, or if it is lost for good, force a promotion of this master", cmp.Or(k.name, k.address))
+}
+
+// silentBeside returns a known node other than m that has not been in touch with this leader lately, or nil.
+func (c *Core) silentBeside(m Member) *contact {
+	for i := range c.contacts {
+		k := &c.contacts[i]
+		follows := slices.ContainsFunc(c.seen.Slaves, func(s Slave) bool {
+			return k.isOf(s.Member) && c.isRecent(s.Heard)
+		})
+		answers := slices.ContainsFunc(c.contacts, func(o contact) bool {
+			return k.isSameNode(&o) && o.report != nil && c.isRecent(o.answered)
+		})
+		if c.represents(i) && !k.isOf(m) && !follows && !answers {
+			return k
+		}
+	}
+	return nil
+}
+
+// isRecent reports whether a node that was heard at a time is still in touch. One that does not follow is only asked
+// once in each idleInterval.
+func (c *Core) isRecent(heard Time) bool {
+	return c.now-heard <= max(c.config.DeadAfter, 2*idleInterval)
 }
 
 // admitSlave returns why a node must not follow this leader now, or nil. If the leader can still copy what it lacks
@@ -70,7 +125,7 @@ func (c *Core) retake(other Member, why string) {
 	c.stand()
 }
 
-// overrule gives up the confirmed records that a slave has and this leader lacks.
+// overrule gives up the confirmed records that a slave has, or a silent node may have, and this leader lacks.
 func (c *Core) overrule() {
 	c.loss = fmt.Sprintf("%v: confirmed messages that only slaves have are moved to quarantine", ErrIncomplete)
 	c.notice(slog.LevelError, "the promotion is forced", slog.String("error", c.loss))
@@ -82,5 +137,5 @@ func (c *Core) renumber(forced bool) {
 	l := c.lead
 	c.stand()
 	c.lead, c.role = l, Leader
-	l.open, l.conflict, l.next = false, false, &Epoch{Forced: forced}
+	l.open, l.conflict, l.awaitsSilent, l.next = false, false, false, &Epoch{Forced: forced}
 }

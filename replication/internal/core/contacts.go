@@ -15,11 +15,12 @@ type contact struct {
 	configured bool   // it is in Config.Replicas
 	required   bool   // it counts even if it was removed: it runs, may lead, or is in the in-sync set
 
-	asking bool
-	asked  Time // when the last request began or ended; 0: there was none
-	tried  bool // a request has ended in this round
-	report *Report
-	err    error
+	asking   bool
+	asked    Time // when the last request began or ended; 0: there was none
+	tried    bool // a request has ended in this round
+	report   *Report
+	answered Time // when report or err has arrived
+	err      error
 
 	copied   bool // this node has what it needs from there
 	failures int  // of copies
@@ -28,6 +29,9 @@ type contact struct {
 }
 
 func (k *contact) is(m Member) bool { return k.name == m.Name }
+
+// isOf is like is, but lets the address decide while the name of the contact is unknown.
+func (k *contact) isOf(m Member) bool { return k.is(m) || k.name == "" && k.address == m.Address }
 
 // isSlave reports whether the node of a contact is connected to this leader.
 func (c *Core) isSlave(k *contact) bool {
@@ -152,6 +156,7 @@ func (c *Core) record(k *contact, a *Answered) {
 			slog.String("address", k.address), slog.Any("error", err))
 	}
 	k.asked, k.tried, k.err, k.report = c.now, true, err, r
+	k.answered = c.now
 	if err != nil {
 		k.report = nil
 	}

@@ -12,6 +12,9 @@ type leadership struct {
 	// evidence is that of the log before the epoch began, or Current if the take-over has compared it with all others.
 	evidence Evidence
 	conflict bool // a slave has confirmed records that this log lacks
+	// awaitsSilent is set while the leader refuses a slave until a silent node answers: see admitReset. ignoresSilent is
+	// set from a forced epoch until all nodes are in touch again, because the operator has given up on the others.
+	awaitsSilent, ignoresSilent bool
 
 	// next is the epoch that begins when the store has stopped its appends; nil: there is none.
 	next      *Epoch
@@ -29,6 +32,9 @@ type leadership struct {
 func (l *leadership) awaitsSlaves() bool {
 	return l.handOver != nil || l.change != nil && !l.change.sent || !l.open && l.hasSlaves
 }
+
+// isDisputed reports whether the leader refuses a slave that only force can admit now.
+func (l *leadership) isDisputed() bool { return l.conflict || l.awaitsSilent }
 
 // begin ends a take-over. It begins an epoch, unless the log is known to continue the last one.
 func (c *Core) begin() {
@@ -109,6 +115,7 @@ func (c *Core) beginEpoch(p Policy, safe int64, continues, forced bool) {
 		c.do(Truncate{To: end})
 	}
 	c.role, c.lead.trial = Leader, trial{since: c.now}
+	c.lead.ignoresSilent = c.lead.ignoresSilent || forced
 	c.require()
 	for i := range c.contacts {
 		c.contacts[i].asked = c.now // they connect by themselves
@@ -163,6 +170,9 @@ func (c *Core) advanceLeader() {
 // announce asks the known nodes that do not follow this master. So of two masters that reach each other, one learns of
 // the later term.
 func (c *Core) announce() {
+	if l := c.lead; l.ignoresSilent && c.silentBeside(c.self()) == nil {
+		l.ignoresSilent = false
+	}
 	for i := range c.contacts {
 		k := &c.contacts[i]
 		follows := c.isSlave(k)

@@ -75,7 +75,7 @@ func (p Promote) apply(c *Core) {
 	switch {
 	case c.leaving != nil:
 		c.finishPromotion(ErrClosed)
-	case c.lead != nil && c.lead.conflict && p.Force:
+	case c.lead != nil && c.lead.isDisputed() && p.Force:
 		c.overrule()
 	case c.lead != nil || c.role == Candidate && !c.config.Elected && !p.Force:
 		c.finishPromotion(nil)

@@ -230,8 +230,10 @@ func (n *node) changeDisk(change func()) {
 	if before.state.Led == w.oracle.latest && n.state.Led != w.oracle.latest {
 		w.oracle.latest = core.Term{} // its number may be used again
 	}
-	// Without a lease, nothing but the nodes remembers a term.
-	if !w.elected && before.state.Term.After(n.state.Term) && w.hasMasterBefore(before.state.Term, n) {
+	// Without a lease, nothing but the nodes remembers a term. A master that waits for slaves can tell that one of them
+	// has lost its whole state, but not that it has an older one.
+	isEvident := n.state.Policy.Acks == 0 && w.minAcks > 0
+	if !w.elected && !isEvident && before.state.Term.After(n.state.Term) && w.hasMasterBefore(before.state.Term, n) {
 		w.noteUndetectable(n)
 	}
 	// Nor does anything else remember that the number of acks was raised above 0.

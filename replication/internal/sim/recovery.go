@@ -178,8 +178,21 @@ func (w *world) awaitPromotion(healthy []*node, resumed func() bool) (needsForce
 		}
 	}
 	return w.oracle.mayNeedForce() || len(w.nodes)-proving > max(w.minAcks, 1) || candidate.suspect ||
-		candidate.state.Incomplete > 0 || candidate.min == candidate.end() ||
+		candidate.state.Incomplete > 0 || candidate.min == candidate.end() || lacksWitnesses(healthy) ||
 		slices.ContainsFunc(healthy, func(n *node) bool { return w.hasExpiredFork(candidate, n) })
+}
+
+// lacksWitnesses reports whether the master needs a slave that has lost its state. The two cannot know whether a faulty
+// node has been promoted.
+func lacksWitnesses(healthy []*node) bool {
+	master, witnesses := serving(healthy), 0
+	for _, n := range healthy {
+		hasLostState := n.suspect && n.state.Policy.Acks == 0
+		if n != master && !hasLostState {
+			witnesses++
+		}
+	}
+	return master != nil && witnesses < master.state.Policy.Acks
 }
 
 // forceUntil is an operator who forces promotions until a condition holds. The operator also empties the disks of nodes
