@@ -115,12 +115,12 @@ func (c nodeTable) Propose(key positions.Key, from, to int64, isProven bool) (po
 	if isProven {
 		next = s.at(to, c.epoch)
 	}
-	return c.stampedLocked(k, s, exists, next).entry(k, queue), positions.Taken
+	return c.stampedLocked(k, queue, s, exists, next).entry(k, queue), positions.Taken
 }
 
 // commitLocked gives a slot of findLocked its next position.
 func (c *Consumers) commitLocked(k consumer, queue int32, s *slot, exists bool, next position) {
-	next = c.stampedLocked(k, s, exists, next)
+	next = c.stampedLocked(k, queue, s, exists, next)
 	if next.limit == unlimited {
 		s.forget()
 	}
@@ -134,13 +134,33 @@ func (c *Consumers) commitLocked(k consumer, queue int32, s *slot, exists bool, 
 
 // stampedLocked returns the next position of a slot with its stamp. That rises if the group goes back, which includes
 // the return to the beginning of a deleted queue: brokers of earlier releases still have the old offset then.
-func (c *Consumers) stampedLocked(k consumer, s *slot, exists bool, next position) position {
+func (c *Consumers) stampedLocked(k consumer, queue int32, s *slot, exists bool, next position) position {
 	next.stamp = max(s.stamp, c.deletedLocked(k))
 	hasReturned := exists && s.limit == replaced && next.limit != replaced
 	if next.offset < s.offset || hasReturned {
 		next.stamp = c.stampAfter(next.stamp)
 	}
+	next.generation = c.nextGenerationLocked(k, queue, s, exists, next)
 	return next
+}
+
+// nextGenerationLocked returns the generation for the next position of a slot of findLocked.
+//
+// A new position has a generation that includes all deletions below the log, whether or not there was one. But in a
+// replaced position, a merge takes the generation as proof of a deletion there, and drops the offsets from before it.
+// So such a position names only a deletion that the log shows, and gets the other generation when its move ends.
+func (c *Consumers) nextGenerationLocked(k consumer, queue int32, s *slot, exists bool, next position) int64 {
+	switch {
+	case s.limit != replaced:
+	case next.limit != replaced:
+		present := c.newGenerationLocked(k, queue)
+		if c.generationLocked(k, queue, s.generation) == s.generation { // else the queue was deleted since findLocked
+			return max(present, s.generation)
+		}
+	case !exists:
+		return c.generationLocked(k, queue, 0)
+	}
+	return s.generation
 }
 
 // stampAfter returns the present time as a stamp that is later than another one.
@@ -257,6 +277,7 @@ func (c *Consumers) Reset(topic, group string, queue int32, offset int64) bool {
 	s, exists := c.findLocked(k, queue)
 	next := s.at(offset, c.epoch)
 	next.stamp, next.limit = c.stampAfter(max(s.stamp, c.deletedLocked(k))), reset
+	next.generation = c.nextGenerationLocked(k, queue, s, exists, next)
 	if !exists {
 		c.addLocked(k, queue, s)
 	}

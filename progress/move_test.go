@@ -305,3 +305,40 @@ func TestNotesOfFormerGroupsAreLimited(t *testing.T) {
 		t.Errorf("the table has %d notes", len(s.absent))
 	}
 }
+
+// A node that has deleted the segment with a tombstone knows only that the deletion lies somewhere below its log.
+func TestExpiredTombstoneTakesNoOffsetOfAFormerGroupBack(t *testing.T) {
+	for name, test := range map[string]struct {
+		act  func(master, slave *scene)
+		want int64
+	}{
+		"returns at the master": {func(master, _ *scene) {
+			master.Resume("orders", "g", 0, 0)
+			master.commit(10, positions.Taken)
+		}, 10},
+		"returns at the slave": {func(_, slave *scene) {
+			slave.Resume("orders", "g", 0, 0)
+			slave.commit(10, positions.Taken)
+		}, 10},
+		"is reset at the slave": {func(_, slave *scene) { slave.Reset("orders", "g", 0, 3) }, 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			master, slave := newScene(t, true), newScene(t, true)
+			master.deleteQueue()
+			master.DeleteTopic("orders")
+			slave.logMin = master.deleted + 50
+			slave.Merge(master.Offsets())
+			slave.commit(slave.Resume("orders", "g", 0, 5), positions.Taken) // the consumer is told to return
+			test.act(master, slave)
+			for _, master.logMin = range []int64{0, slave.logMin} {
+				master.Merge(slave.Offsets())
+				slave.Merge(master.Offsets())
+				atMaster, atSlave := master.Groups("orders", 0)["g"], slave.Groups("orders", 0)["g"]
+				if atMaster != test.want || atSlave != test.want {
+					t.Errorf("with the log of the master from %d on, the group is at %d there and at %d at the slave",
+						master.logMin, atMaster, atSlave)
+				}
+			}
+		})
+	}
+}
