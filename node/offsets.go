@@ -144,6 +144,9 @@ func (n *Node) Offset(ctx context.Context, topic, group string, queue int32) (of
 // node. If only the save fails, the reset applies nevertheless.
 //
 // At a master, an offset beyond the end of the queue selects that end, so that the group skips no later message.
+//
+// Prefer the master. A node that is cut off passes a reset on when it returns, unless it has missed a fail-over and
+// must start over with an empty log. The offset may then name another message, so the group keeps that of the master.
 func (n *Node) Reset(topic, group string, queue int32, offset int64) error {
 	position := offsets.Position{Topic: topic, Group: group, Queue: queue}
 	if err := checkPosition(position, offset); err != nil {

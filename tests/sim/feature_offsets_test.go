@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"time"
 
 	"github.com/warmlog/warmlog"
@@ -21,6 +22,7 @@ func addResets(r *run) {
 		g.isMovedBack = true
 		var target int64
 		var asked time.Time // zero: the last reset may have been lost
+		var taken resetAt
 		r.operation(25*time.Second, func() {
 			began := time.Now()
 			err := r.atAnyNode(func(_ context.Context, p *process) error {
@@ -30,6 +32,7 @@ func addResets(r *run) {
 				}
 				target = max(b.first, b.end-rand.Int64N(20))
 				asked, g.maySkip[0] = time.Time{}, max(g.maySkip[0], target)
+				taken = resetAt{p.name, p.state.Epoch, r.trace.Len()}
 				r.log("%s: %s is reset to %d", p.name, g.group, target)
 				return p.Reset(t.name, g.group, 0, target)
 			})
@@ -38,12 +41,26 @@ func addResets(r *run) {
 			}
 		})
 		r.rule(func() {
-			if !asked.IsZero() && r.isSafe(asked) && r.round.damaged == nil {
+			if !asked.IsZero() && r.isSafe(asked) && r.round.damaged == nil && !taken.isVoided(r) {
 				g.checkRepeats(place{0, target}, asked)
 			}
 			asked = time.Time{}
 		})
 	}
+}
+
+// resetAt is the node that has taken a reset.
+type resetAt struct {
+	node      string
+	epoch     int64
+	traceFrom int // the length of the trace at that time
+}
+
+// isVoided reports whether the node has started over in a later epoch. No log then has the end of the epoch in which
+// the offset was chosen, so the nodes drop the reset: see node.Node.Reset.
+func (at resetAt) isVoided(r *run) bool {
+	hasStartedOver := strings.Contains(r.trace.String()[at.traceFrom:], `which starts over" node=`+at.node+" ")
+	return hasStartedOver && at.epoch < r.lastEpoch
 }
 
 // checkRepeats checks that the group has got the messages of a queue from an offset on since a time.
