@@ -3,6 +3,7 @@
 package sim_test
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"os"
@@ -55,11 +56,20 @@ func (a *archiving) settle() {
 	r.await(r.running, goal{name: "shrinks", check: r.hasShrunk})
 	r.await(r.onlyLeader, goal{name: "publishes", check: a.hasPublished})
 	if r.plan.IntN(2) == 0 {
+		if r.catalogue != nil { // a change of a topic causes no upload, so the bucket may still have the former entry
+			r.await(r.onlyLeader, goal{name: "flushes", check: flushArchive})
+		}
 		a.checkRestore()
 	}
 	if r.plan.IntN(rounds) == 0 { // it takes long
 		r.await(r.onlyLeader, goal{name: "sweeps", check: a.hasSwept})
 	}
+}
+
+func flushArchive(p *process) error {
+	ctx, cancel := context.WithTimeout(p.ctx, goalLimit)
+	defer cancel()
+	return p.Store().FlushArchive(ctx)
 }
 
 func hasArchived(p *process) error {
