@@ -56,7 +56,8 @@ import (
 //   - A copy that starts from the last state of a stopped original counts as its successor. Its trims and ages then
 //     remove archived messages for both.
 //   - If you promote a slave that was cut off for longer than Grace, it lacks the archived messages that its master has
-//     removed in that time.
+//     removed in that time. If that master still runs, the new one can also lack the messages of an object that the
+//     former one has rewritten. The head of the former one still has those.
 //   - When one of two masters gives way, a group that has read there returns to the place where the two logs parted. If
 //     only the archive still has that place, the group returns to its last offset at the other master instead, and may
 //     get some messages twice.

@@ -10,12 +10,14 @@ import (
 	"iter"
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing/iotest"
 	"time"
 
 	"github.com/warmlog/warmlog/archive"
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/node"
 )
 
 // bucket is an [archive.Bucket] in memory that answers at once. Its clock is right.
@@ -82,6 +84,8 @@ var errBucket = errors.New("the connection to the bucket is broken")
 type bucketPath struct {
 	bucket
 	p *process
+	// seesFork is set if the last list of the heads of the log has had several writers.
+	seesFork *bool
 }
 
 // send delivers a request. One that is on its way arrives even if the process dies.
@@ -139,8 +143,29 @@ func (b bucketPath) Put(ctx context.Context, key string, data []byte) error {
 func (b bucketPath) Delete(ctx context.Context, key string) error {
 	return b.send(ctx, func() error {
 		b.noteChange("deletes", key)
+		isOld := time.Since(b.bucket[key].modified) > b.p.r.archive.Grace
+		if isOld && !*b.seesFork && b.p.hasRival() {
+			b.p.r.archive.sweptBlindly = append(b.p.r.archive.sweptBlindly, key)
+		}
 		return b.bucket.Delete(ctx, key)
 	})
+}
+
+// hasRival reports whether another node is a master, too, or has replaced this one.
+func (p *process) hasRival() bool {
+	isMaster := func(m *machine) bool { return m.process != nil && m.process.state.Role == node.Master }
+	return p.state.Epoch < p.r.lastEpoch || slices.ContainsFunc(p.r.except(p.machine), isMaster)
+}
+
+// hasSeveralWriters reports whether the heads of the log differ in the last part of their keys.
+func (a *archiving) hasSeveralWriters(keys []string) bool {
+	var writers []string
+	for _, key := range keys {
+		if _, isForeign := a.foreign[key]; !isForeign && strings.HasPrefix(key, "heads/") {
+			writers = append(writers, key[strings.LastIndex(key, "-"):])
+		}
+	}
+	return len(slices.Compact(writers)) > 1
 }
 
 func (b bucketPath) Get(ctx context.Context, key string, offset, length int64) (io.ReadCloser, error) {
@@ -165,7 +190,11 @@ func (b bucketPath) List(ctx context.Context, prefix string) iter.Seq2[archive.O
 		for last, hasMore := "", true; hasMore; {
 			part := bucket{}
 			err := b.send(ctx, func() error {
-				for _, key := range sortedKeys(b.bucket) {
+				keys := sortedKeys(b.bucket)
+				if prefix == "heads/" {
+					*b.seesFork = b.p.r.archive.hasSeveralWriters(keys)
+				}
+				for _, key := range keys {
 					if key > last && strings.HasPrefix(key, prefix) && len(part) < pageSize {
 						part[key], last = b.bucket[key], key
 					}

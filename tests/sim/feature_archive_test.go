@@ -27,6 +27,8 @@ type archiving struct {
 	r               *run
 	objects         bucket
 	foreign         bucket // those of another log or program
+	// sweptBlindly are the keys that one of two masters has deleted after Grace, before it saw the other's head.
+	sweptBlindly []string
 }
 
 // withArchive adds the archive to a configuration. It replaces the feature limits.
@@ -58,7 +60,7 @@ func addArchive(r *run) {
 	}
 	r.configure(func(m *machine, o *node.Options) {
 		o.Store.Archive = a.Archive
-		o.Store.Archive.Bucket = bucketPath{a.objects, m.process}
+		o.Store.Archive.Bucket = bucketPath{a.objects, m.process, new(bool)}
 	})
 	r.prepare(a.addForeign)
 	r.operation(4*time.Second, func() { oneOf(r.topics...).replay() })

@@ -50,6 +50,16 @@ var knownFaults = []knownFault{
 		},
 	},
 	{
+		// A master claims its objects only by a published head, and nothing checks them afterwards. If two masters have
+		// been apart for longer than Grace, one can delete an object, such as the original of a rewritten one, while
+		// the head of the other that needs it is not published yet.
+		name: "swept-before-claim",
+		explains: func(r *run, v violation) bool {
+			isNamed := func(key string) bool { return strings.Contains(v.text, key) }
+			return r.hasArchive() && slices.ContainsFunc(r.archive.sweptBlindly, isNamed)
+		},
+	},
+	{
 		// A node that lacks the last commits of a group gives its consumer an old offset. TrimConsumed removes the
 		// messages from there on, and the master reports them as lost although the group has consumed them.
 		name: "outdated-offset", isHarmless: true,
