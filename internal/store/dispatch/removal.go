@@ -1,7 +1,6 @@
 package dispatch
 
 import (
-	"maps"
 	"path/filepath"
 	"slices"
 	"syscall"
@@ -53,13 +52,12 @@ func (d *Dispatcher) noteDeleted(q *consumequeue.Queue) {
 func (d *Dispatcher) listDeleted() []*consumequeue.Queue {
 	d.listMu.Lock()
 	defer d.listMu.Unlock()
-	kept := map[*consumequeue.Queue]bool{}
-	for _, q := range d.deleted {
-		if !q.Exists() && d.queues.Get(q.Topic(), q.ID()) == q {
-			kept[q] = true
-		}
-	}
-	d.deleted = slices.Collect(maps.Keys(kept))
+	seen := map[*consumequeue.Queue]bool{}
+	d.deleted = slices.DeleteFunc(d.deleted, func(q *consumequeue.Queue) bool { // keeps the order, so that runs repeat
+		isRepeated := seen[q]
+		seen[q] = true
+		return isRepeated || q.Exists() || d.queues.Get(q.Topic(), q.ID()) != q
+	})
 	return slices.Clone(d.deleted)
 }
 
