@@ -9,6 +9,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/warmlog/warmlog"
@@ -89,10 +90,14 @@ func (r *run) hasShrunk(p *process) error {
 		}
 		size += int64(len(v.Raw()))
 	}
-	if limit > 0 && size > limit+2*r.segment {
-		return fmt.Errorf("the log has %d segments, kept by %q", s.Segments, s.KeptBy)
+	if limit <= 0 || size <= limit+2*r.segment {
+		return nil
 	}
-	return nil
+	isForJournal := func(c warmlog.Condition) bool { return c.Name == warmlog.KeptJournal }
+	if slices.ContainsFunc(s.Conditions, isForJournal) && r.awaitsCopyOfJournal(p) {
+		return nil
+	}
+	return fmt.Errorf("the log has %d segments, kept by %q", s.Segments, s.KeptBy)
 }
 
 // hasPublished returns an error unless the bucket has one head, with the queues of the master.

@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/offline"
+	"github.com/warmlog/warmlog/schedule/journal"
 )
 
 // goalLimit is the time that a group without faults has for each step towards its goals.
@@ -180,10 +181,47 @@ func (r *run) isExpected(p *process, c warmlog.Condition) bool {
 		return r.archive.mayHaveDropped(r.began)
 	case warmlog.KeptUnread:
 		return r.hasFeature("new-groups") // they never read
-	case warmlog.KeptJournal: // the master copies the journal by its own limits, or after two segments
-		return p != r.leader() && p.Store().Stats().Segments <= 3
+	case warmlog.KeptJournal:
+		return r.awaitsCopyOfJournal(p)
 	}
 	return false
+}
+
+// awaitsCopyOfJournal reports whether a node is a slave whose master need not have copied the journal yet. Unless its
+// own limits ask for a copy, the master makes one when the log has grown by two segments and twice the size of the
+// state. The slave keeps that part of the log, and the segment in which it begins.
+func (r *run) awaitsCopyOfJournal(p *process) bool {
+	master, s := r.leader(), p.Store().Stats()
+	if master == nil || master == p {
+		return false
+	}
+	excess := s.Written - s.Min - 3*r.segment
+	if excess <= 0 {
+		return true
+	}
+	size, err := r.journalSize(master)
+	return err == nil && excess <= 2*size
+}
+
+// journalSize returns the bytes that a master expects a copy of its timers and its work queues to take.
+func (r *run) journalSize(master *process) (size int64, err error) {
+	const rowBytes, recordBytes = 48, 200 // the estimates of package journal
+	err = master.scheduler.Journal().Do(r.ctx, func(s *journal.State) error {
+		for key := range s.Keys() {
+			size += rowBytes * int64(s.Table(key).Len())
+		}
+		for row := range s.Table(journal.Key{Kind: journal.Timers}).All() {
+			v, err := s.Attached(row)
+			if err != nil {
+				return err
+			}
+			if v != nil {
+				size += recordBytes + int64(v.Size())
+			}
+		}
+		return nil
+	})
+	return size, err
 }
 
 // verify compares the log, the queues and the index of a node. The node then repairs the corrupt records.
