@@ -26,7 +26,8 @@
 // size: the log can exceed them by a few times the size of these messages.
 //
 // Only the master can make these copies, so a slave has to keep the segments until they arrive. Give it disk space for
-// 2.5 times the size of the waiting messages, and two segments more. Otherwise it can fill up and stop following.
+// 2.5 times the size of the waiting messages and the state of work queues, and four segments more. Otherwise it can
+// fill up and stop following.
 //
 // The master sets disk space aside for the copies and the deliveries. It refuses waiting messages first, and then other
 // producers, before they take it. With Retention.DeleteAbove, other producers go on, and deliveries wait for deletions.
