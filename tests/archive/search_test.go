@@ -8,6 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 )
 
@@ -44,6 +45,25 @@ func TestSearchByTimeFollowsMessagesThatLeaveTheLog(t *testing.T) {
 		got, err := r.OffsetByTime(ctx, "a", 0, stored.UnixMilli(), bound)
 		if begin := r.Stats().Min; err != nil || got != want[bound] || begin == 0 {
 			t.Errorf("offset %d while the log was deleted up to %d, want %d: %v", got, begin, want[bound], err)
+		}
+	})
+}
+
+func TestSearchByTimeReturnsNoOffsetOfAQueueThatWasEmptiedMeanwhile(t *testing.T) {
+	removals := map[string]func(*testing.T, *rig){
+		"deletion": func(t *testing.T, r *rig) { must(t, r.DeleteTopic(t.Context(), "a")) },
+		"start over": func(t *testing.T, r *rig) {
+			must(t, r.SetRole(t.Context(), getmessage.Slave))
+			must(t, r.Replica().StartOver(t.Context()))
+		},
+	}
+	bubble.Each(t, removals, func(t *testing.T, remove func(*testing.T, *rig)) {
+		r := newRig(t)
+		r.add(300, "a")
+		r.settle()
+		ctx := &interrupting{Context: t.Context(), interrupt: func() { remove(t, r) }}
+		if got, err := r.OffsetByTime(ctx, "a", 0, 1, consumequeue.Lower); got != 0 || err != nil {
+			t.Errorf("the search finds %d in an empty queue: %v", got, err)
 		}
 	})
 }

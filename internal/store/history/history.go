@@ -189,6 +189,30 @@ func (h *History) readOnce(ctx context.Context, q view.Queue, off int64, b *getm
 
 // OffsetByTime is warmlog.Store.OffsetByTime. Among the messages of a slave it assumes that the clock was not set back.
 func (h *History) OffsetByTime(ctx context.Context, q view.Queue, t int64, bound consumequeue.Bound) (int64, error) {
+	// A search passes over the messages that a deletion or a truncation removes meanwhile. Its result would then skip
+	// the next messages with those offsets, so it begins again.
+	for {
+		began := q.Generation()
+		end, err := q.End(ctx)
+		if err != nil {
+			return 0, err
+		}
+		off, err := h.searchTime(ctx, q, t, bound)
+		if err != nil {
+			return 0, err
+		}
+		present, err := q.End(ctx) // a queue becomes shorter before its generation ends
+		if err != nil {
+			return 0, err
+		}
+		if began.Rewind(present) >= end {
+			return off, nil
+		}
+	}
+}
+
+// searchTime is one attempt of OffsetByTime.
+func (h *History) searchTime(ctx context.Context, q view.Queue, t int64, bound consumequeue.Bound) (int64, error) {
 	own, err := q.OffsetByTime(ctx, t, bound)
 	if err != nil {
 		return 0, err
