@@ -152,7 +152,10 @@ func (t *topic) search(ctx context.Context, p *process, at place, stored int64) 
 	if failed != nil || err != nil || p.isDead || t.mayBeGone(at) || t.trimsConsumed || t.r.hasWrongClocks() {
 		return
 	}
-	if (at.offset < low || at.offset > high) && t.r.isSafe(time.Now()) {
+	// The queues of a node that starts over are empty until it has adopted the numbering of its master.
+	isEmptied := high == 0 && t.r.hasStartedOver(p.name, t.r.round.traceFrom)
+	isOutside := at.offset < low || at.offset > high && !isEmptied
+	if isOutside && t.r.isSafe(time.Now()) {
 		t.fail("searches", "%s finds the time of %v from %d to %d", p.name, at, low, high)
 	}
 }

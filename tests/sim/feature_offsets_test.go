@@ -59,8 +59,12 @@ type resetAt struct {
 // isVoided reports whether the node has started over in a later epoch. No log then has the end of the epoch in which
 // the offset was chosen, so the nodes drop the reset: see node.Node.Reset.
 func (at resetAt) isVoided(r *run) bool {
-	hasStartedOver := strings.Contains(r.trace.String()[at.traceFrom:], `which starts over" node=`+at.node+" ")
-	return hasStartedOver && at.epoch < r.lastEpoch
+	return r.hasStartedOver(at.node, at.traceFrom) && at.epoch < r.lastEpoch
+}
+
+// hasStartedOver reports whether a node has begun to replace its whole log since the trace had a length.
+func (r *run) hasStartedOver(node string, traceFrom int) bool {
+	return strings.Contains(r.trace.String()[traceFrom:], `which starts over" node=`+node+" ")
 }
 
 // checkRepeats checks that the group has got the messages of a queue from an offset on since a time.
