@@ -147,6 +147,8 @@ func (n *Node) Offset(ctx context.Context, topic, group string, queue int32) (of
 //
 // Prefer the master. A node that is cut off passes a reset on when it returns, unless it has missed a fail-over and
 // must start over with an empty log. The offset may then name another message, so the group keeps that of the master.
+// Until a node has the reset, it can also give its own offset to a consumer that has just followed the reset elsewhere.
+// That undoes the reset, so check its effect if nodes were cut off.
 func (n *Node) Reset(topic, group string, queue int32, offset int64) error {
 	position := offsets.Position{Topic: topic, Group: group, Queue: queue}
 	if err := checkPosition(position, offset); err != nil {

@@ -91,6 +91,9 @@ func (g *reader) stayingRequests() (all []node.PullRequest) {
 // takePull notes the answer to a pull, and releases its batch.
 func (g *reader) takePull(p *process, req node.PullRequest, result node.PullResult, batch *getmessage.Batch) {
 	defer batch.Release()
+	if g.sinceReset != nil {
+		g.sinceReset.notePull(p, req, result, len(batch.Records()))
+	}
 	if p.isDead {
 		return
 	}

@@ -65,4 +65,10 @@ var knownFaults = []knownFault{
 		name: "outdated-offset", isHarmless: true,
 		explains: func(_ *run, v violation) bool { return v.rule == "false-gap-after-return" },
 	},
+	{
+		// A pull does not name the reset that its offset follows. So a node that lacks the last reset can give the
+		// consumer a higher offset, from an earlier reset or commit. The nodes that have it do not move it again.
+		name: "undone-reset", isHarmless: true,
+		explains: func(_ *run, v violation) bool { return v.rule == "moved-on-by-other-node" },
+	},
 }

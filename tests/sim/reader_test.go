@@ -31,6 +31,8 @@ type reader struct {
 	hasReturned bool
 	// isMovedBack is set if a client resets the group, or seeks.
 	isMovedBack bool
+	// sinceReset is nil until a client has called Node.Reset.
+	sinceReset *sinceReset
 	// rejects reports whether the filter of the group rejects a message. nil: it has none.
 	rejects func(id string) bool
 	// isWorkQueue is set for a group of package group, which learns only the number of its lost messages.
