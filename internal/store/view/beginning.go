@@ -17,8 +17,8 @@ type Beginning struct {
 	Older []sources.Older
 	// IsReported is set if First can only lack what those nodes have deleted in the last moments.
 	IsReported bool
-	// Shown is like First, but includes the messages of [sources.Older.Outlived]. A trim below a higher offset is needed
-	// even if the archive has nothing to remove, because another node would go on showing its messages.
+	// Shown is like First, but includes the messages of [sources.Older.Outlived]. A trim below a higher offset is
+	// needed even if the archive has nothing to remove, because another node would go on showing its messages.
 	Shown int64
 }
 

@@ -12,8 +12,8 @@ type leadership struct {
 	// evidence is that of the log before the epoch began, or Current if the take-over has compared it with all others.
 	evidence Evidence
 	conflict bool // a slave has confirmed records that this log lacks
-	// awaitsSilent is set while the leader refuses a slave until a silent node answers: see admitReset. ignoresSilent is
-	// set from a forced epoch until all nodes are in touch again, because the operator has given up on the others.
+	// awaitsSilent is set while the leader refuses a slave until a silent node answers: see admitReset. ignoresSilent
+	// is set from a forced epoch until all nodes are in touch again, because the operator has given up on the others.
 	awaitsSilent, ignoresSilent bool
 
 	// next is the epoch that begins when the store has stopped its appends; nil: there is none.
