@@ -11,17 +11,27 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/archive"
+	"github.com/warmlog/warmlog/internal/testing/buckettest"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/tempdir"
 )
 
+func TestMain(m *testing.M) {
+	tempdir.InMemory()
+	os.Exit(m.Run())
+}
+
+var must = storetest.Must
+
 func TestDirKeepsTheContract(t *testing.T) {
-	testContract(t, func(t *testing.T) archive.Bucket { return archive.Dir(t.TempDir()) })
+	buckettest.CheckContract(t, func(t *testing.T) archive.Bucket { return archive.Dir(t.TempDir()) })
 }
 
 func TestDirNeedsItsRoot(t *testing.T) {
 	t.Chdir(t.TempDir())
 	must(t, os.WriteFile("file", nil, 0o600))
 	for _, root := range []string{"missing", "file", "file/below", ""} {
-		wantFailure(t.Context(), t, archive.Dir(root), archive.ErrNoBucket)
+		buckettest.WantFailure(t.Context(), t, archive.Dir(root), archive.ErrNoBucket)
 	}
 }
 
@@ -40,10 +50,10 @@ func TestDirLosesNoObjectWhileItsRootComesAndGoes(t *testing.T) {
 		}
 	})
 	for range 2000 {
-		if _, err := read(t.Context(), b, "a/b", 0, -1); !errors.Is(err, archive.ErrNoBucket) {
+		if _, err := buckettest.Read(t.Context(), b, "a/b", 0, -1); !errors.Is(err, archive.ErrNoBucket) {
 			must(t, err)
 		}
-		if keys, err := list(t.Context(), b, ""); err == nil && len(keys) != 1 {
+		if keys, err := buckettest.Keys(t.Context(), b, ""); err == nil && len(keys) != 1 {
 			t.Fatalf("listed %q", keys)
 		}
 	}
@@ -54,14 +64,14 @@ func TestDirFollowsNoLinkToTheOutside(t *testing.T) {
 	must(t, outside.Put(t.Context(), "x", nil))
 	must(t, os.Symlink(outside.String(), filepath.Join(root, "link")))
 	b := archive.Dir(root)
-	_, getErr := read(t.Context(), b, "link/x", 0, -1)
-	_, listErr := list(t.Context(), b, "link/")
+	_, getErr := buckettest.Read(t.Context(), b, "link/x", 0, -1)
+	_, listErr := buckettest.Keys(t.Context(), b, "link/")
 	for i, err := range []error{getErr, listErr, b.Put(t.Context(), "link/a/y", nil), b.Delete(t.Context(), "link/x")} {
 		if err == nil || errors.Is(err, archive.ErrNotFound) {
 			t.Errorf("call %d returned %v", i, err)
 		}
 	}
-	wantKeys(t, outside, "", "x")
+	buckettest.WantKeys(t, outside, "", "x")
 }
 
 func TestDirRemovesOnlyItsOwnOldTemporaryFiles(t *testing.T) {
@@ -72,7 +82,7 @@ func TestDirRemovesOnlyItsOwnOldTemporaryFiles(t *testing.T) {
 		must(t, os.WriteFile(name, nil, 0o600))
 		must(t, os.Chtimes(name, time.Time{}, time.Now().Add(-age)))
 	}
-	wantKeys(t, archive.Dir("."), "", foreign)
+	buckettest.WantKeys(t, archive.Dir("."), "", foreign)
 	for name := range ages {
 		if _, err := os.Stat(name); (err != nil) != (name == old) {
 			t.Errorf("%s: %v", name, err)
@@ -92,5 +102,5 @@ func TestDirLeavesNoFileOfAFailedPut(t *testing.T) {
 }
 
 func TestDirUsesTheClockOfTheProcess(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { testLife(t, archive.Dir(t.TempDir())) })
+	synctest.Test(t, func(t *testing.T) { buckettest.CheckLife(t, archive.Dir(t.TempDir())) })
 }

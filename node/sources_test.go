@@ -2,11 +2,9 @@ package node_test
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"log/slog"
 	"maps"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -27,7 +25,6 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/metrics"
 	"github.com/warmlog/warmlog/node"
 )
 
@@ -337,25 +334,6 @@ func TestCloseEndsTheWaitForASource(t *testing.T) {
 		master.close()
 		if err := waitfor.Receive(t, "the end of the search", searched); !errors.Is(err, warmlog.ErrClosed) {
 			t.Errorf("the search returns %v", err)
-		}
-	})
-}
-
-func TestStatusPageShowsTheAgeOfALagInTheHistory(t *testing.T) {
-	bubble.Run(t, func(t *testing.T) {
-		master, slave := openPair(t, smallSegments)
-		master.fill("old", 1)
-		master.commit(0)
-		time.Sleep(absence)
-		master.fill("new", filled)
-		slave.supplies(master)
-		master.keepSegments(1)
-		page := httptest.NewRecorder()
-		metrics.Handler(master.Store(), master.Node).ServeHTTP(page, httptest.NewRequest("GET", "/status.json", nil))
-		var status struct{ Consumers []struct{ Age float64 } }
-		storetest.Must(t, json.Unmarshal(page.Body.Bytes(), &status))
-		if len(status.Consumers) != 1 || status.Consumers[0].Age < absence.Seconds() {
-			t.Errorf("the page has %+v", status)
 		}
 	})
 }

@@ -18,12 +18,11 @@ import (
 	"github.com/warmlog/warmlog/replication"
 )
 
-// elected is a cluster whose leader is elected, by default with a lease in memory.
+// elected is a cluster whose leader is elected with a lease in memory.
 type elected struct {
 	t         *testing.T
 	etcd      *memlease.Server
-	lease     replication.Lease        // of the test
-	openLease func() replication.Lease // returns that of a node
+	lease     replication.Lease // of the test
 	dir       string
 	addresses map[int]string
 	nodes     map[int]*end
@@ -39,10 +38,11 @@ const shortTTL = 2 * time.Second
 func newElected(t *testing.T) *elected {
 	c := &elected{t: t, etcd: memlease.NewServer(), dir: t.TempDir(), nodes: map[int]*end{}, store: storeOptions}
 	c.addresses, c.ttl = map[int]string{1: ownAddress(), 2: ownAddress(), 3: ownAddress()}, time.Minute
-	c.openLease = func() replication.Lease { return c.etcd.Client(c.ttl) }
 	c.lease = c.openLease()
 	return c
 }
+
+func (c *elected) openLease() replication.Lease { return c.etcd.Client(c.ttl) }
 
 func (c *elected) start(id int, o replication.Options) *end {
 	o.Cluster, o.Name, o.Listen = "test", fmt.Sprint("node", id), c.addresses[id]

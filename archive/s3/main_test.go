@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/archive"
+	"github.com/warmlog/warmlog/internal/testing/tempdir"
 )
 
 // TestMain hides the credentials of the user, and the role of the machine.
@@ -23,6 +24,7 @@ func TestMain(m *testing.M) {
 		}
 	}
 	_ = os.Setenv("AWS_EC2_METADATA_DISABLED", "true")
+	tempdir.InMemory()
 	os.Exit(m.Run())
 }
 

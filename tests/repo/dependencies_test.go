@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// dependencies returns the packages that a program links if it imports some others.
+// dependencies returns the packages that a program links if it imports some others. Flags of go list may come first.
 func dependencies(t *testing.T, packages ...string) []string {
 	t.Helper()
 	if _, err := exec.LookPath("go"); err != nil {
@@ -35,6 +35,30 @@ func TestProgramLinksOnlyTheLeaseThatItImports(t *testing.T) {
 		etcd, raft := slices.ContainsFunc(linked, isOfEtcd), slices.ContainsFunc(linked, isOfRaft)
 		if etcd != c.etcd || raft != c.raft {
 			t.Errorf("%s: links etcd: %v, want %v; links Raft: %v, want %v", c.imports, etcd, c.etcd, raft, c.raft)
+		}
+	}
+}
+
+// "go mod tidy" downloads what the tests of each linked package import, and adds it to the go.sum of the program. So a
+// test that needs a large library belongs to the package that owns the library, or to a folder of tests.
+func TestTestsAddNoLargeModuleToAProgram(t *testing.T) {
+	const modules = "-f={{with .Module}}{{.Path}}{{end}}"
+	small := []string{
+		"github.com/anishathalye/porcupine", "github.com/spf13/pflag", "go.uber.org/goleak", "pgregory.net/rapid",
+	}
+	for _, imports := range []string{
+		"./node ./group ./schedule ./offline", "./node ./metrics", "./node ./archive/s3",
+		"./node ./replication/raftlease", "./node ./replication/etcdlease",
+	} {
+		ours := slices.DeleteFunc(dependencies(t, strings.Fields(imports)...), func(linked string) bool {
+			return !isWithin(linked, module)
+		})
+		allowed := slices.Concat(small, dependencies(t, append([]string{modules}, ours...)...))
+		tested := dependencies(t, append([]string{"-test", modules}, ours...)...)
+		added := slices.DeleteFunc(tested, func(m string) bool { return slices.Contains(allowed, m) })
+		if slices.Sort(added); len(added) > 0 {
+			t.Errorf("tests add %v to a program that imports %s; go mod why -m finds them",
+				slices.Compact(added), imports)
 		}
 	}
 }

@@ -1,4 +1,5 @@
 // Package buckettest wraps the bucket of an archive, so that a test can count its requests, and let them fail or hang.
+// It also has the checks that each implementation of a bucket must pass.
 package buckettest
 
 import (

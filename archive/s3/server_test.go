@@ -1,4 +1,4 @@
-package archive_test
+package s3_test
 
 import (
 	"bytes"
@@ -11,14 +11,18 @@ import (
 
 	"github.com/warmlog/warmlog/archive"
 	"github.com/warmlog/warmlog/archive/s3"
+	"github.com/warmlog/warmlog/internal/testing/buckettest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/s3test"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
+
+var must = storetest.Must
 
 func TestS3KeepsTheContract(t *testing.T) {
 	long.Test(t)
 	server := s3test.Start(t)
-	testContract(t, func(t *testing.T) archive.Bucket {
+	buckettest.CheckContract(t, func(t *testing.T) archive.Bucket {
 		o := server.NewBucket(t)
 		o.Prefix = "logs/Orders +ä"
 		return s3test.Open(t, o)
@@ -34,11 +38,11 @@ func TestS3KeepsTheContract(t *testing.T) {
 func testWrongOptions(t *testing.T, o s3.Options) {
 	key, secret, name := o, o, o
 	key.AccessKey, secret.SecretKey, name.Bucket = "wrong", "wrong", "missing"
-	wantFailure(t.Context(), t, s3test.Open(t, key), archive.ErrDenied)
-	wantFailure(t.Context(), t, s3test.Open(t, secret), archive.ErrDenied)
+	buckettest.WantFailure(t.Context(), t, s3test.Open(t, key), archive.ErrDenied)
+	buckettest.WantFailure(t.Context(), t, s3test.Open(t, secret), archive.ErrDenied)
 	missing := s3test.Open(t, name)
-	_, getErr := read(t.Context(), missing, "a", 0, -1)
-	_, listErr := list(t.Context(), missing, "")
+	_, getErr := buckettest.Read(t.Context(), missing, "a", 0, -1)
+	_, listErr := buckettest.Keys(t.Context(), missing, "")
 	for i, err := range []error{getErr, listErr, missing.Delete(t.Context(), "a")} {
 		if !errors.Is(err, archive.ErrNoBucket) {
 			t.Errorf("call %d in a missing bucket returned %v", i, err)
@@ -55,7 +59,7 @@ func testNeighbours(t *testing.T, o s3.Options) {
 	must(t, whole.Put(t.Context(), "a/1", nil))
 	must(t, whole.Put(t.Context(), "ab/2", nil))
 	for _, o.Prefix = range []string{"a", "/a/"} {
-		wantKeys(t, s3test.Open(t, o), "", "1")
+		buckettest.WantKeys(t, s3test.Open(t, o), "", "1")
 	}
 }
 
@@ -75,17 +79,17 @@ func testCorruptUpload(t *testing.T, o s3.Options) {
 	if err == nil || !strings.Contains(err.Error(), "Digest") {
 		t.Errorf("Put returned %v", err)
 	}
-	wantKeys(t, direct, "")
+	buckettest.WantKeys(t, direct, "")
 }
 
 func testLink(t *testing.T, o s3.Options) {
 	const delay, size = 30 * time.Millisecond, 32 << 20
 	proxy := s3test.NewProxy(t, o.Endpoint, delay)
 	o.Endpoint = proxy.Endpoint
-	b, data := s3test.Open(t, o), random(size)
+	b, data := s3test.Open(t, o), buckettest.Random(size)
 	must(t, b.Put(t.Context(), "a", data))
 	start := time.Now()
-	_, err := read(t.Context(), b, "a", 1000, 10_000)
+	_, err := buckettest.Read(t.Context(), b, "a", 1000, 10_000)
 	must(t, err)
 	if took := time.Since(start); took < delay {
 		t.Errorf("a request took only %v", took)
@@ -102,11 +106,11 @@ func testLink(t *testing.T, o s3.Options) {
 	if _, err := io.Copy(io.Discard, r); err == nil || errors.Is(err, io.EOF) {
 		t.Errorf("a cut transfer ended with %v", err)
 	}
-	if _, err := read(t.Context(), b, "a", 0, 1); err == nil || errors.Is(err, archive.ErrNotFound) {
+	if _, err := buckettest.Read(t.Context(), b, "a", 0, 1); err == nil || errors.Is(err, archive.ErrNotFound) {
 		t.Errorf("Get in an outage returned %v", err)
 	}
 	proxy.Restore()
-	if got, err := read(t.Context(), b, "a", 0, -1); err != nil || !bytes.Equal(got, data) {
+	if got, err := buckettest.Read(t.Context(), b, "a", 0, -1); err != nil || !bytes.Equal(got, data) {
 		t.Errorf("read %d bytes after the outage, %v", len(got), err)
 	}
 }

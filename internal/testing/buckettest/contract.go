@@ -1,4 +1,4 @@
-package archive_test
+package buckettest
 
 import (
 	"bytes"
@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"os"
 	"slices"
 	"sync"
 	"testing"
@@ -16,13 +15,7 @@ import (
 
 	"github.com/warmlog/warmlog/archive"
 	"github.com/warmlog/warmlog/internal/testing/long"
-	"github.com/warmlog/warmlog/internal/testing/tempdir"
 )
-
-func TestMain(m *testing.M) {
-	tempdir.InMemory()
-	os.Exit(m.Run())
-}
 
 func must(t *testing.T, err error) {
 	t.Helper()
@@ -31,13 +24,15 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func random(n int) []byte {
+// Random returns n random bytes.
+func Random(n int) []byte {
 	b := make([]byte, n)
 	_, _ = rand.Read(b)
 	return b
 }
 
-func read(ctx context.Context, b archive.Bucket, key string, offset, length int64) ([]byte, error) {
+// Read returns a range of an object.
+func Read(ctx context.Context, b archive.Bucket, key string, offset, length int64) ([]byte, error) {
 	r, err := b.Get(ctx, key, offset, length)
 	if err != nil {
 		return nil, err
@@ -46,7 +41,8 @@ func read(ctx context.Context, b archive.Bucket, key string, offset, length int6
 	return io.ReadAll(r)
 }
 
-func list(ctx context.Context, b archive.Bucket, prefix string) (keys []string, err error) {
+// Keys returns the sorted keys with a prefix.
+func Keys(ctx context.Context, b archive.Bucket, prefix string) (keys []string, err error) {
 	for o, err := range b.List(ctx, prefix) {
 		if err != nil {
 			return nil, err
@@ -57,19 +53,20 @@ func list(ctx context.Context, b archive.Bucket, prefix string) (keys []string, 
 	return keys, nil
 }
 
-func wantKeys(t *testing.T, b archive.Bucket, prefix string, want ...string) {
+// WantKeys checks the result of [Keys].
+func WantKeys(t *testing.T, b archive.Bucket, prefix string, want ...string) {
 	t.Helper()
-	if got, err := list(t.Context(), b, prefix); err != nil || !slices.Equal(got, want) {
+	if got, err := Keys(t.Context(), b, prefix); err != nil || !slices.Equal(got, want) {
 		t.Errorf("the list of %q is %q, %v; want %q", prefix, got, err, want)
 	}
 }
 
-// wantFailure checks that all four calls fail with an error.
-func wantFailure(ctx context.Context, t *testing.T, b archive.Bucket, want error) {
+// WantFailure checks that all four calls fail with an error.
+func WantFailure(ctx context.Context, t *testing.T, b archive.Bucket, want error) {
 	t.Helper()
 	errs := map[string]error{"Put": b.Put(ctx, "a/b", []byte("x")), "Delete": b.Delete(ctx, "a/b")}
-	_, errs["Get"] = read(ctx, b, "a/b", 0, -1)
-	_, errs["List"] = list(ctx, b, "a/")
+	_, errs["Get"] = Read(ctx, b, "a/b", 0, -1)
+	_, errs["List"] = Keys(ctx, b, "a/")
 	for call, err := range errs {
 		if !errors.Is(err, want) || errors.Is(err, archive.ErrNotFound) {
 			t.Errorf("%s returned %v, want %v", call, err, want)
@@ -77,10 +74,10 @@ func wantFailure(ctx context.Context, t *testing.T, b archive.Bucket, want error
 	}
 }
 
-// testContract checks the promises of archive.Bucket, each in an empty bucket.
-func testContract(t *testing.T, empty func(*testing.T) archive.Bucket) {
+// CheckContract checks the promises of archive.Bucket, each in an empty bucket.
+func CheckContract(t *testing.T, empty func(*testing.T) archive.Bucket) {
 	for name, test := range map[string]func(*testing.T, archive.Bucket){
-		"ranges": testRanges, "life of an object": testLife, "prefixes": testPrefixes, "long list": testLongList,
+		"ranges": testRanges, "life of an object": CheckLife, "prefixes": testPrefixes, "long list": testLongList,
 		"whole objects": testWholeObjects, "bad arguments": testBadArguments,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, empty(t)) })
@@ -89,7 +86,7 @@ func testContract(t *testing.T, empty func(*testing.T) archive.Bucket) {
 
 func testRanges(t *testing.T, b archive.Bucket) {
 	for _, size := range []int64{0, 1, 600_001} {
-		key, data := fmt.Sprint("data/", size), random(int(size))
+		key, data := fmt.Sprint("data/", size), Random(int(size))
 		must(t, b.Put(t.Context(), key, data))
 		for _, offset := range []int64{0, 1, max(size-1, 0), size, size + 1, math.MaxInt64} {
 			for _, length := range []int64{-1, 0, 1, 5000, size, math.MaxInt64} {
@@ -97,7 +94,7 @@ func testRanges(t *testing.T, b archive.Bucket) {
 				if length >= 0 {
 					want = want[:min(length, int64(len(want)))]
 				}
-				if got, err := read(t.Context(), b, key, offset, length); err != nil || !bytes.Equal(got, want) {
+				if got, err := Read(t.Context(), b, key, offset, length); err != nil || !bytes.Equal(got, want) {
 					t.Errorf("%d bytes at %d of %d: got %d, %v", length, offset, size, len(got), err)
 				}
 			}
@@ -105,11 +102,12 @@ func testRanges(t *testing.T, b archive.Bucket) {
 	}
 }
 
-func testLife(t *testing.T, b archive.Bucket) {
+// CheckLife is the part of [CheckContract] that creates, replaces, lists and deletes an object.
+func CheckLife(t *testing.T, b archive.Bucket) {
 	const key = "a/b/c-1.x"
 	for range 2 {
 		must(t, b.Delete(t.Context(), key))
-		wantKeys(t, b, "")
+		WantKeys(t, b, "")
 		for _, length := range []int64{-1, 0, 1} {
 			if _, err := b.Get(t.Context(), key, 0, length); !errors.Is(err, archive.ErrNotFound) {
 				t.Errorf("Get of a missing object returned %v", err)
@@ -117,7 +115,7 @@ func testLife(t *testing.T, b archive.Bucket) {
 		}
 		must(t, b.Put(t.Context(), key, []byte("first")))
 		must(t, b.Put(t.Context(), key, []byte("2nd")))
-		wantKeys(t, b, "", key)
+		WantKeys(t, b, "", key)
 		for o, err := range b.List(t.Context(), "") {
 			if err != nil || o.Size != 3 || time.Since(o.Modified).Abs() > time.Hour {
 				t.Errorf("listed %+v, %v", o, err)
@@ -131,10 +129,10 @@ func testPrefixes(t *testing.T, b archive.Bucket) {
 	for _, key := range keys {
 		must(t, b.Put(t.Context(), key, []byte(key)))
 	}
-	wantKeys(t, b, "", keys...)
-	wantKeys(t, b, "a/", "a/1", "a/b/2")
-	wantKeys(t, b, "a/b/", "a/b/2")
-	wantKeys(t, b, "c/")
+	WantKeys(t, b, "", keys...)
+	WantKeys(t, b, "a/", "a/1", "a/b/2")
+	WantKeys(t, b, "a/b/", "a/b/2")
+	WantKeys(t, b, "c/")
 	for _, err := range b.List(t.Context(), "") {
 		if err != nil {
 			t.Error(err)
@@ -150,8 +148,8 @@ func testLongList(t *testing.T, b archive.Bucket) {
 		keys = append(keys, fmt.Sprintf("data/%d/%04d", i/335, i))
 		must(t, b.Put(t.Context(), keys[i], nil))
 	}
-	wantKeys(t, b, "", keys...)
-	wantKeys(t, b, "data/", keys...)
+	WantKeys(t, b, "", keys...)
+	WantKeys(t, b, "data/", keys...)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var last error
@@ -164,7 +162,7 @@ func testLongList(t *testing.T, b archive.Bucket) {
 }
 
 func testWholeObjects(t *testing.T, b archive.Bucket) {
-	data := random(1 << 20)
+	data := Random(1 << 20)
 	var all sync.WaitGroup
 	for range 4 {
 		all.Go(func() {
@@ -172,10 +170,10 @@ func testWholeObjects(t *testing.T, b archive.Bucket) {
 				if err := b.Put(t.Context(), "a/b/c", data); err != nil {
 					t.Error(err)
 				}
-				if got, err := read(t.Context(), b, "a/b/c", 0, -1); err != nil || !bytes.Equal(got, data) {
+				if got, err := Read(t.Context(), b, "a/b/c", 0, -1); err != nil || !bytes.Equal(got, data) {
 					t.Errorf("read %d bytes, %v", len(got), err)
 				}
-				wantKeys(t, b, "", "a/b/c")
+				WantKeys(t, b, "", "a/b/c")
 			}
 		})
 	}
@@ -184,7 +182,7 @@ func testWholeObjects(t *testing.T, b archive.Bucket) {
 
 func testBadArguments(t *testing.T, b archive.Bucket) {
 	for _, key := range []string{"", ".", "../x", "a/../../x", "a//b", "a/", "a\x00"} {
-		_, err := read(t.Context(), b, key, 0, -1)
+		_, err := Read(t.Context(), b, key, 0, -1)
 		for _, err := range []error{err, b.Put(t.Context(), key, nil), b.Delete(t.Context(), key)} {
 			if err == nil || errors.Is(err, archive.ErrNotFound) {
 				t.Errorf("the key %q gave %v", key, err)
@@ -192,11 +190,11 @@ func testBadArguments(t *testing.T, b archive.Bucket) {
 		}
 	}
 	must(t, b.Put(t.Context(), "x", []byte("x")))
-	if _, err := read(t.Context(), b, "x", -1, 1); err == nil {
+	if _, err := Read(t.Context(), b, "x", -1, 1); err == nil {
 		t.Error("a negative offset was accepted")
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	wantFailure(ctx, t, b, context.Canceled)
-	wantKeys(t, b, "", "x")
+	WantFailure(ctx, t, b, context.Canceled)
+	WantKeys(t, b, "", "x")
 }
