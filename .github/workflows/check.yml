@@ -52,7 +52,7 @@ jobs:
           # It has pages of 16 KiB, and none of the Linux-only system calls.
           - name: macos
             runner: macos-15
-            arguments: --quick
+            arguments: --short
     steps:
       - uses: actions/checkout@v5
         with:

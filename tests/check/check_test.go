@@ -135,6 +135,7 @@ func TestArgumentsAreChecked(t *testing.T) {
 		"tests":                       "unknown arguments: tests",
 		"--quick --strict":            "unknown arguments: --quick --strict",
 		"--lint a b":                  "unknown arguments: --lint a b",
+		"--all --full":                "--all and --full exclude each other",
 		"--strict --full":             "--strict and --full exclude each other",
 		"--with lint --only tests":    "--with and --only exclude each other",
 		"--only":                      "--only needs the name of a suite",
@@ -162,7 +163,7 @@ func TestOptionsChooseTests(t *testing.T) {
 	for arguments, want := range map[string][]string{
 		"--quick": slices.Concat(
 			runs("plain", true, unmarked...), runs("cluster", true, unmarked...), runs("upgrade", true, unmarked...)),
-		"": slices.Concat(
+		"--all": slices.Concat(
 			runs("plain", false, withLong...), runs("crash", false, withLong...), runs("cluster", false, withLong...),
 			runs("upgrade", false, unmarked...)),
 		"--only compat,releases": runs("upgrade", false, withLong...),
@@ -185,10 +186,38 @@ func TestOptionsChooseTests(t *testing.T) {
 				t.Errorf("the output lacks results:\n%s", out)
 			}
 			_, skipped, _ := strings.Cut(out, "\n== skipped")
-			if arguments == "" && !strings.Contains(skipped, "TestStrict") {
+			if arguments == "--all" && !strings.Contains(skipped, "TestStrict") {
 				t.Errorf("the slow variants are not listed as skipped:\n%s", out)
 			}
 		})
+	}
+}
+
+func TestWithoutArgumentsOnlyTheEngineIsTested(t *testing.T) {
+	t.Parallel()
+	s := newSampleWithTests(t)
+	const kill = "KillKeepsAcknowledgedMessages"
+	const declaration = "func Test" + kill + "(t *testing.T) {"
+	if source, err := os.ReadFile("../crash/kill_test.go"); !strings.Contains(string(source), declaration) {
+		t.Fatalf("the script names a test that does not exist: %v", err)
+	}
+	s.write("tests/crash/kill_test.go", "package sample\nimport \"testing\"\n"+declaration+" record(t) }\n")
+	want := runs("crash", false, kill)
+	for short, packages := range map[bool]string{
+		false: ". commitlog consumequeue pagecache getmessage message fuzz",
+		true:  "replication node group schedule tests/store",
+	} {
+		for name := range strings.FieldsSeq(packages) {
+			s.write(name+"/sample_test.go", strings.ReplaceAll(sampleTests, "PACKAGE", name))
+			want = append(want, runs(name, short, "Plain", "WithoutRace")...)
+		}
+	}
+	out, ran := s.check(0, "")
+	if slices.Sort(want); !slices.Equal(ran, want) {
+		t.Errorf("got %q\nwant %q\n%s", ran, want, out)
+	}
+	if _, rest, _ := strings.Cut(out, "\n== left out\n"); !strings.Contains(rest, "./check --all") {
+		t.Errorf("the output does not name the command for the other tests:\n%s", out)
 	}
 }
 

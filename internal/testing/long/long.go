@@ -7,7 +7,7 @@
 //	Strict   -                -         -                    runs      runs
 //	Full     -                -         -                    -         runs
 //
-// ./check sets the variable to long, and its options --strict and --full set it to their names. The cache of go test
+// ./check --all sets the variable to long, and --strict and --full set it to their names. The cache of go test
 // knows which variables a test has read, so a result with skipped tests is not reused for a run that asks for them.
 // This command runs one test that is marked with Full:
 //
@@ -45,7 +45,7 @@ func Test(t testing.TB) {
 	}
 }
 
-// Strict skips a slow variant of a test that a plain ./check runs: a further file system, fault, size or seed.
+// Strict skips a slow variant of a test that ./check --all runs: a further file system, fault, size or seed.
 func Strict(t testing.TB) {
 	t.Helper()
 	if l := asked(t); l != levelStrict && l != levelFull {
@@ -78,8 +78,8 @@ func Rounds(t testing.TB, n int) int {
 	return n
 }
 
-// WithoutRace skips a test that the race detector slows down too much, or whose measurements it changes. ./check runs
-// such a test afterwards without the detector.
+// WithoutRace skips a test that the race detector slows down too much, or whose measurements it changes. ./check
+// --strict runs such a test afterwards without the detector.
 func WithoutRace(t testing.TB) {
 	t.Helper()
 	build, ok := debug.ReadBuildInfo()
@@ -88,7 +88,7 @@ func WithoutRace(t testing.TB) {
 	}
 }
 
-// Slow skips a test of more than about a second under -short. ./check runs it without the race detector.
+// Slow skips a test of more than about a second under -short. ./check --strict runs it without the race detector.
 func Slow(t testing.TB) {
 	t.Helper()
 	if testing.Short() {

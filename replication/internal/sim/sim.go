@@ -10,7 +10,7 @@
 // The rules of safety in oracle.go are checked after each step. A record stands for its bytes, and takes one unit of
 // the physical offset.
 //
-// ./check runs 2,500 histories, and ./check --full 10,000 more. A failure names its seed. These commands run more, and
+// ./check --all runs 2,500 histories, and --full 10,000 more. A failure names its seed. These commands run more, and
 // repeat one:
 //
 //	go test ./replication/internal/sim -run TestHistories -timeout 0 -sim.histories 1000000
