@@ -2,6 +2,7 @@ package getmessage
 
 import (
 	"net"
+	"slices"
 	"unsafe"
 
 	"github.com/warmlog/warmlog/internal/files/generation"
@@ -10,8 +11,8 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-// Batch is the answer to a pull. The zero Batch is ready for use. It can be used for many pulls, and keeps its
-// capacity. Release it when its records are no longer needed.
+// Batch is the answer to a pull. The zero Batch is ready for use. It can be used for many pulls, and keeps the
+// capacity of its lists. Release it when its records are no longer needed: it then keeps none of their bytes.
 type Batch struct {
 	Status     Status
 	Hint       Hint
@@ -80,14 +81,24 @@ func (b *Batch) Release() {
 	if b.cold.request.Queue != nil {
 		b.cold.release()
 	}
+	hasCopies := false
 	for i, ref := range b.refs {
+		if _, isBuffer := ref.(*readahead.Buffer); isBuffer {
+			hasCopies = true
+		}
 		ref.Release()
 		b.refs[i] = nil
+	}
+	if hasCopies { // their views would keep the buffers from being collected; views of a mapping keep nothing
+		clear(b.records)
 	}
 	b.refs = b.refs[:0]
 	b.records = b.records[:0]
 	b.released = true
 }
+
+// dropLast removes the last record. Release would not find its view beyond the end of the list.
+func (b *Batch) dropLast() { b.records = slices.Delete(b.records, len(b.records)-1, len(b.records)) }
 
 func (b *Batch) unpin() {
 	if b.pin != nil {

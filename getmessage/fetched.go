@@ -107,7 +107,7 @@ func (s *scan) addFetched(run *remote.Run, off int64) {
 		if s.accepts(&b.records[len(b.records)-1]) {
 			b.Bytes += int64(e.Size)
 		} else {
-			b.records = b.records[:len(b.records)-1]
+			b.dropLast()
 		}
 	}
 	if s.nextTo == 0 && s.used && b.NextOffset < b.MaxOffset {

@@ -11,9 +11,10 @@ import (
 
 // Request is one pull at a store: of Store.Get, Store.Pull or Store.PullAny. A node takes a node.PullRequest instead.
 //
-// A request for 500 messages gets up to 500, unless the store's [Limits] are set lower. A batch can be shorter: it ends
-// where resident records meet those on disk, for example. So a short batch is not the end of the queue: compare
-// NextOffset with MaxOffset. The first message that matches is returned whatever its size.
+// A request for 500 messages gets up to 500, as far as they fit into 256 KiB. For more bytes, also set MaxBytes, or
+// raise the store's [Limits]. A batch can be shorter: it ends where resident records meet those on disk, for example.
+// So a short batch is not the end of the queue: compare NextOffset with MaxOffset. The first message that matches is
+// returned whatever its size.
 type Request struct {
 	Group   string // consumer group
 	Topic   string
@@ -49,7 +50,7 @@ type mark = generation.RequestMark
 // returned, whatever its size.
 //
 // The defaults of the fields are RocketMQ's, and apply to requests for up to 32 messages. For a larger request, the
-// fields that are 0 allow 65,536 messages and its MaxBytes, or else 8 MiB, and a filter examines 25 entries for each
+// fields that are 0 allow 65,536 messages and its MaxBytes, or else 256 KiB, and a filter examines 25 entries for each
 // requested message. On disk and at a slave, such a batch also ends once it has passed so many records of other queues
 // that their readers could no longer share its reads.
 //
@@ -75,9 +76,8 @@ const (
 	minPullBytes       = 100
 	maxPullBytes       = 128 << 20
 
-	// The defaults for a request for more than defaultMessages. They bound the memory of its batch.
+	// largeMessages is the default limit of a request for more than defaultMessages. It bounds the lists of a batch.
 	largeMessages = 1 << 16
-	largeBytes    = 8 << 20
 )
 
 // WithDefaults returns the limits with the defaults for those that are 0, or an error for negative ones.
@@ -112,8 +112,8 @@ func (s *scan) setLimits(req *Request) {
 	s.isLarge = s.maxMessages > defaultMessages && set.hasDefault()
 	if s.isLarge {
 		s.maxMessages = min(s.maxMessages, max(largeMessages, set.MemoryMessages, set.DiskMessages))
-		l.MemoryMessages, l.MemoryBytes = largeMessages, largeBytes
-		if req.MaxBytes != 0 {
+		l.MemoryMessages = largeMessages
+		if req.MaxBytes != 0 { // other callers size their buffers and results by the default
 			l.MemoryBytes = s.maxBytes
 		}
 		l.DiskMessages = max(l.DiskMessages, cmp.Or(set.MemoryMessages, l.MemoryMessages))

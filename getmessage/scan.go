@@ -193,7 +193,7 @@ func (s *scan) entry(ctx context.Context, e consumequeue.Entry, off int64, rebui
 	n := len(b.records)
 	b.records = append(b.records, v)
 	if filter != nil && (restored && !filter.MatchEntry(e.TagCode) || !filter.MatchRecord(e.TagCode, &b.records[n])) {
-		b.records = b.records[:n]
+		b.dropLast()
 		s.skipped(NoMatchedMessage)
 		return false, nil
 	}

@@ -53,7 +53,7 @@ type Request struct {
 	Topic   string
 	QueueID int32
 	// Max limits the number of messages, like the store's Options.Limits. 0: 32. A batch has at most 511, and fewer
-	// with segments below 64 KiB.
+	// with segments below 64 KiB. Only Options.Limits of the store raises its size, which is 256 KiB by default.
 	Max int
 	// AckWait is the invisible time. 0: Options.AckWait.
 	AckWait time.Duration

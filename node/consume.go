@@ -48,8 +48,8 @@ type ConsumeOptions struct {
 	// them. Otherwise Consume returns its error. If Skip is nil, Consume returns the [*GapError].
 	Skip func(*GapError) error
 
-	// MaxMessages, MaxBytes and Filter are those of [getmessage.Request]. By default a batch has at most 32 messages.
-	// Messages that the filter rejects count as consumed.
+	// MaxMessages, MaxBytes and Filter are those of [getmessage.Request]. By default a batch has at most 32 messages
+	// and 256 KiB. Raise both fields for larger batches. Messages that the filter rejects count as consumed.
 	MaxMessages int
 	MaxBytes    int64
 	Filter      getmessage.Filter

@@ -20,8 +20,8 @@ import (
 // The members use the policy Distance, so a backlog is all but the last threshold bytes of the log.
 
 // openSupplied opens a pair whose log has count messages in each of some queues.
-func openSupplied(t *testing.T, queues int32, count int64) (master, slave *member) {
-	master, slave = openPair(t)
+func openSupplied(t *testing.T, queues int32, count int64, settings ...setting) (master, slave *member) {
+	master, slave = openPair(t, settings...)
 	master.spread(queues, count)
 	slave.supplies(master)
 	return master, slave

@@ -55,45 +55,59 @@ var batchReaders = map[string]batchReader{
 	},
 }
 
-func TestRequestFor500MessagesGetsThem(t *testing.T) {
-	const count = 900
-	places := map[string]func(t *testing.T) *member{
-		"own log": func(t *testing.T) *member {
-			m := newMember(t, "a", smallSegments)
-			m.options.Store.QueueFileSize = 2000
-			m.open().spread(1, count)
-			return m
-		},
-		"backlog at a slave": func(t *testing.T) *member {
-			master, _ := openSupplied(t, 1, count)
-			return master
-		},
-		"history at a slave": func(t *testing.T) *member {
-			master, slave := openPair(t, smallSegments)
-			master.spread(1, count)
-			slave.supplies(master)
-			master.expireAll(slave)
-			return master
-		},
-		"archive": func(t *testing.T) *member {
-			master, slave := openPair(t, archiving(t.TempDir()))
-			master.spread(1, count)
-			return (&archivedPair{t, master, slave}).settle().master
-		},
-	}
-	bubble.Each(t, places, func(t *testing.T, open func(*testing.T) *member) {
-		m := open(t)
+// backlogPlace opens a master whose queue 0 has placedMessages of 1 KiB in one kind of place.
+type backlogPlace func(t *testing.T, s setting) *member
+
+const placedMessages = 900
+
+var backlogPlaces = map[string]backlogPlace{
+	"own log": func(t *testing.T, s setting) *member {
+		m := newMember(t, "a", smallSegments, s)
+		m.options.Store.QueueFileSize = 2000
+		m.open().spread(1, placedMessages)
+		return m
+	},
+	"backlog at a slave": func(t *testing.T, s setting) *member {
+		master, _ := openSupplied(t, 1, placedMessages, s)
+		return master
+	},
+	"history at a slave": func(t *testing.T, s setting) *member {
+		master, slave := openPair(t, smallSegments, s)
+		master.spread(1, placedMessages)
+		slave.supplies(master)
+		master.expireAll(slave)
+		return master
+	},
+	"archive": func(t *testing.T, s setting) *member {
+		master, slave := openPair(t, archiving(t.TempDir()), s)
+		master.spread(1, placedMessages)
+		return (&archivedPair{t, master, slave}).settle().master
+	},
+}
+
+// checkRequestsFor500 checks how many messages each reader gets from each place, with some limits of the store.
+func checkRequestsFor500(t *testing.T, limits getmessage.Limits, atLeast, atMost int64) {
+	bubble.Each(t, backlogPlaces, func(t *testing.T, open backlogPlace) {
+		m := open(t, func(m *member) { m.options.Store.Limits = limits })
 		for name, read := range batchReaders {
 			received := newTally(t, 0)
 			waitfor.Call(t, name, func(ctx context.Context) error { return read(ctx, m, 500, received) })
-			if received.count != 500 {
+			if received.count < atLeast || received.count > atMost {
 				t.Errorf("%s gets %d messages", name, received.count)
 			}
 		}
 	})
 }
 
-func TestOnlyLimitsThatAreSetCutALargeRequest(t *testing.T) {
+func TestRequestFor500MessagesGetsThem(t *testing.T) {
+	checkRequestsFor500(t, getmessage.Limits{MemoryBytes: 1 << 20}, 500, 500)
+}
+
+func TestRequestFor500MessagesStaysWithin256KiB(t *testing.T) {
+	checkRequestsFor500(t, getmessage.Limits{}, 200, 255)
+}
+
+func TestOnlyMaxBytesAndLimitsRaiseTheBytesOfABatch(t *testing.T) {
 	const size = 64 << 10 // of a body; a record is a little larger
 	type row struct {
 		limits  getmessage.Limits
@@ -102,11 +116,14 @@ func TestOnlyLimitsThatAreSetCutALargeRequest(t *testing.T) {
 	}
 	rows := []row{
 		{request: getmessage.Request{}, want: 3},
-		{request: getmessage.Request{MaxMessages: 100}, want: 100},
-		{request: getmessage.Request{MaxMessages: math.MaxInt}, want: 127},
+		{request: getmessage.Request{MaxMessages: 100}, want: 3},
+		{request: getmessage.Request{MaxMessages: 100, MaxBytes: 8 << 20}, want: 100},
+		{request: getmessage.Request{MaxMessages: math.MaxInt}, want: 3},
 		{request: getmessage.Request{MaxMessages: math.MaxInt, MaxBytes: 64 << 20}, want: 140},
 		{request: getmessage.Request{MaxMessages: 100, MaxBytes: 10 * size}, want: 9},
-		{getmessage.Limits{MemoryMessages: 40}, getmessage.Request{MaxMessages: 100}, 40},
+		{getmessage.Limits{MemoryMessages: 40}, getmessage.Request{MaxMessages: 100}, 3},
+		{getmessage.Limits{MemoryMessages: 40}, getmessage.Request{MaxMessages: 100, MaxBytes: 8 << 20}, 40},
+		{getmessage.Limits{MemoryBytes: 8 << 20}, getmessage.Request{MaxMessages: math.MaxInt}, 127},
 		{getmessage.Limits{MemoryBytes: 10 * size}, getmessage.Request{MaxMessages: 100, MaxBytes: 64 << 20}, 9},
 	}
 	bubble.Run(t, func(t *testing.T) {

@@ -1,13 +1,16 @@
 package memory_test
 
 import (
+	"runtime"
 	"testing"
 	"time"
+	"weak"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/testing/backlog"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/message"
 )
 
 // openBacklog opens an evicted store whose queues alternate, and returns a reader of 500 messages for each of them.
@@ -15,7 +18,7 @@ func openBacklog(t *testing.T, queues int32, count int64, o warmlog.Options) (*w
 	built := storetest.New(t, t.TempDir(), storetest.Options{SegmentSize: 4 << 20})
 	var readers []backlog.Reader
 	for id := range queues {
-		request := getmessage.Request{Group: "g", Topic: "t", QueueID: id, MaxMessages: 500}
+		request := getmessage.Request{Group: "g", Topic: "t", QueueID: id, MaxMessages: 500, MaxBytes: 8 << 20}
 		readers = append(readers, backlog.Reader{Request: request, End: count})
 	}
 	for i := range int32(count) * queues {
@@ -49,4 +52,39 @@ func TestLargePullsOfManyQueuesShareTheirReads(t *testing.T) {
 	if cold := s.Stats().Cold; cold.Reads > readers[0].End*int64(len(readers))/4 || cold.ReadBytes > 3*r.Delivered {
 		t.Errorf("%d bytes of records take %d reads of %d bytes", r.Delivered, cold.Reads, cold.ReadBytes)
 	}
+}
+
+// watchingFilter accepts the messages below a queue offset, and notes the memory of all that it sees.
+type watchingFilter struct {
+	below int64
+	seen  []weak.Pointer[byte]
+}
+
+func (*watchingFilter) MatchEntry(int64) bool { return true }
+
+func (f *watchingFilter) MatchRecord(_ int64, v *message.View) bool {
+	f.seen = append(f.seen, weak.Make(&v.Raw()[0]))
+	return v.QueueOffset() < f.below
+}
+
+func TestReleasedBatchKeepsNothingOfItsRecords(t *testing.T) {
+	rows := map[string]int64{"all accepted": 600, "the last ones rejected": 100, "all rejected": 0}
+	storetest.Each(t, rows, func(t *testing.T, below int64) {
+		s, readers := openBacklog(t, 1, 600, warmlog.Options{})
+		filter, request := &watchingFilter{below: below}, readers[0].Request
+		request.Filter = filter
+		var b getmessage.Batch
+		if must(t, s.Get(t.Context(), &request, &b)); len(filter.seen) == 0 {
+			t.Fatal("the pull has read no record")
+		}
+		b.Release()
+		runtime.GC()
+		runtime.GC() // the second one empties the pools of buffers
+		for i, record := range filter.seen {
+			if record.Value() != nil {
+				t.Fatalf("record %d is still in memory", i)
+			}
+		}
+		runtime.KeepAlive(&b)
+	})
 }

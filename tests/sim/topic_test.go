@@ -252,6 +252,9 @@ func (t *topic) read(s *warmlog.Store, queue int32) (b bounds, all []placed, err
 			const format = "%v at %d of %d to %d, next %d, corrupt: %v"
 			err = fmt.Errorf(format, batch.Status, at, b.first, b.end, batch.NextOffset, batch.Corrupt)
 		}
+		if len(batch.Records()) > 1 && batch.Bytes > 256<<10 {
+			t.fail("large-pull", "a pull of %d without MaxBytes has %d bytes", count, batch.Bytes)
+		}
 		for _, v := range batch.Records() {
 			all = append(all, placedOf(&v))
 			t.checkHeaders(&v)
