@@ -74,11 +74,12 @@ func (r *run) findSlowest(ctx context.Context) ([]slowest, error) {
 		workQueues[p.Topic] = append(workQueues[p.Topic], p)
 	}
 	var all []slowest
+	var counted []countedTopic
 	err = r.callUser(func() {
 		for _, topic := range r.applied.TrimConsumed {
 			queues := byTopic[topic]
 			delete(byTopic, topic) // it may be listed twice
-			r.countGroups(queues, workQueues[topic])
+			counted = append(counted, countedTopic{topic, queues, r.countGroups(queues, workQueues[topic])})
 			for _, s := range queues {
 				if s.consumed > 0 && s.consumed != neverReads && s.generation != nil {
 					all = append(all, s)
@@ -89,7 +90,7 @@ func (r *run) findSlowest(ctx context.Context) ([]slowest, error) {
 	if err != nil {
 		return nil, err
 	}
-	return all, nil
+	return all, r.warnOfIdlers(ctx, counted)
 }
 
 // listQueues returns the queues of a topic, without any group yet.
@@ -123,15 +124,17 @@ func (r *run) findWorkQueues(ctx context.Context) (positions []work.Position, kn
 	return positions, known, nil
 }
 
-// countGroups adds all groups of a topic to its queues. Each source has its own names: unlike in mergeReaders, a group
-// of Readers hides no work queue.
-func (r *run) countGroups(queues []slowest, workQueues []work.Position) {
+// countGroups adds all groups of a topic to its queues, and returns their positions. Each source has its own names:
+// unlike in mergeReaders, a group of Readers hides no work queue.
+func (r *run) countGroups(queues []slowest, workQueues []work.Position) []work.Position {
 	if len(queues) == 0 {
-		return
+		return nil
 	}
+	named, atNode := askReaders(r.applied.Readers, queues), askReaders(r.options.NodeGroups, queues)
 	addGroups(queues, workQueues)
-	addGroups(queues, askReaders(r.applied.Readers, queues))
-	addGroups(queues, askReaders(r.options.NodeGroups, queues))
+	addGroups(queues, named)
+	addGroups(queues, atNode)
+	return slices.Concat(workQueues, named, atNode)
 }
 
 // askReaders returns the groups that a function names in the queues of a topic, which are sorted by id. It always asks
