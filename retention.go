@@ -74,9 +74,10 @@ type Retention struct {
 	// grows to about 110 GiB. Without producers it can fill the disk. Once a message is refused for lack of space, or a
 	// slave has no space to copy the log, that store returns to MaxBytes at once.
 	//
-	// For this rule, the messages of a topic without known groups count as unread while no producer appends. All
-	// messages count as unread while the store may have work queues and no scheduler is open. A slave applies the same
-	// rules to its own log.
+	// For this rule, a topic without groups has no unread messages, unless you consume it with [Store.Trim] and the log
+	// still has such a trim. Its messages then count as unread while no producer appends. So do those of any topic
+	// while the groups of a node are unknown, as during its start. All messages count as unread while the store may
+	// have work queues and no scheduler is open. A slave applies the same rules to its own log.
 	MaxBytes int64
 	// WarnAbove sets the condition [DiskWarning] while a file system of the store is fuller than this percentage. 0:
 	// never.
@@ -150,6 +151,11 @@ type Retention struct {
 	// a consumer at a broker. Until it has committed or taken a message, it keeps all messages. A check that is under
 	// way respects such a group, and also one that has just gone back to an earlier offset.
 	//
+	// So a single pull under a new group's name stops the trims until you delete that group. The master logs "group
+	// holds back trims and has never committed" with its name, once an hour. The store does not save whether a group
+	// has committed. So if it first finds a group beyond the first messages, or beyond offset 0 after a restart, it
+	// waits for an hour, and then names the group unless that has moved.
+	//
 	// A crash or a fail-over must not forget either change. So in these topics, the call that gives a group its first
 	// offset or a lower one waits until that is as safe as a Flushed append. At a slave it waits for the master, so
 	// give all nodes the same topics. After 3 s, on a full disk, or without slaves, the call succeeds all the same. A
@@ -205,6 +211,9 @@ type Unread struct {
 }
 
 // Expired describes the deletion of a segment.
+//
+// Unless Events.UnreadExpired is set, Events.Expired also gets the reports of [ExpiredMessages]. Those have only Why
+// and Unread, so an empty File tells that no segment was deleted.
 type Expired struct {
 	File   string
 	From   int64 // physical offset of its first byte
@@ -252,6 +261,15 @@ func publicMessages(e retention.Expired) ExpiredMessages {
 	return ExpiredMessages{Why: e.Why, Unread: publicExpired(e).Unread}
 }
 
+// unreadExpired returns the callback for unread messages whose segments stay, or nil. A program that watches only
+// Expired must still learn of each loss.
+func (e Events) unreadExpired() func(ExpiredMessages) {
+	if e.UnreadExpired != nil || e.Expired == nil {
+		return e.UnreadExpired
+	}
+	return func(m ExpiredMessages) { e.Expired(Expired{Why: m.Why, Unread: m.Unread}) }
+}
+
 // retentionEvent adapts a callback of Events, which may be nil.
 func retentionEvent[E Expired | ExpiredMessages](event func(E), public func(retention.Expired) E) retention.Event {
 	if event == nil {
@@ -286,7 +304,7 @@ func (s *Store) openRetention() error {
 		Expiring:       retentionEvent(o.Events.Expiring, publicExpired),
 		Expired:        retentionEvent(o.Events.Expired, publicExpired),
 		UnreadExpiring: retentionEvent(o.Events.UnreadExpiring, publicMessages),
-		UnreadExpired:  retentionEvent(o.Events.UnreadExpired, publicMessages),
+		UnreadExpired:  retentionEvent(o.Events.unreadExpired(), publicMessages),
 	}, retention.Limits(o.Retention))
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"sync"
 	"testing"
@@ -95,6 +96,23 @@ func TestEachRemovalReportsUnreadMessagesOnce(t *testing.T) {
 			t.Errorf("the log has no warning:\n%s", l.log.String())
 		}
 	})
+}
+
+func TestExpiredReportsUnreadMessagesUnlessTheyHaveTheirOwnEvent(t *testing.T) {
+	t.Parallel()
+	o, pass := agingOptions(0, map[string]time.Duration{"orders": time.Minute})
+	o.Retention.Readers = storetest.StuckAt("orders", 0, map[string]int64{"billing": 3})
+	var reports []warmlog.Expired
+	o.Events.Expiring = func(e warmlog.Expired) { t.Errorf("Expiring gets %+v, although the segment stays", e) }
+	o.Events.Expired = func(e warmlog.Expired) { reports = append(reports, e) }
+	s := storetest.Create(t, t.TempDir(), o)
+	addKeyed(t, s, "orders", 0, 10)
+	pass(10 * time.Minute)
+	retain(t, s)
+	unread := []warmlog.Unread{{Group: "billing", Topic: "orders", Messages: 7}}
+	if want := []warmlog.Expired{{Why: "older than 1m0s", Unread: unread}}; !reflect.DeepEqual(reports, want) {
+		t.Errorf("Expired gets %+v, want %+v", reports, want)
+	}
 }
 
 func TestNothingExpiresWhileAgesAreInDoubt(t *testing.T) {
