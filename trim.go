@@ -93,7 +93,7 @@ func (s *Store) trim(ctx context.Context, topic string, id int32, below int64) e
 			return err
 		}
 	}
-	written, err := s.appendPoints(ctx, work.Class{}, term, wantedTrim{point, below})
+	written, err := s.appendPoints(ctx, work.Class{}, term, trim.ByUser, wantedTrim{point, below})
 	if errors.Is(err, ErrNoSpace) {
 		return s.adviseTrim(ctx, point, first, below, err)
 	}
@@ -124,7 +124,7 @@ func (s *Store) trimToCount(ctx context.Context, term int64, topic string, count
 			wanted = append(wanted, wantedTrim{point, end - count})
 		}
 	}
-	_, err := s.appendPoints(ctx, work.Class{}, term, wanted...)
+	_, err := s.appendPoints(ctx, work.Class{}, term, trim.ByLimit, wanted...)
 	return err
 }
 
@@ -172,7 +172,7 @@ func (h retentionHost) AppendPoints(
 	for i, p := range points {
 		wanted[i].Point = p
 	}
-	written, err := h.s.appendPoints(ctx, class, term, wanted...)
+	written, err := h.s.appendPoints(ctx, class, term, trim.ByLimit, wanted...)
 	if err != nil {
 		return nil, err
 	}

@@ -50,7 +50,9 @@ type wantedTrim struct {
 //
 // The points share one origin, that of the one that frees least. So several fail together on a full disk, and retention
 // deletes their segment without them.
-func (s *Store) appendPoints(ctx context.Context, class work.Class, term int64, all ...wantedTrim) (submitted, error) {
+func (s *Store) appendPoints(
+	ctx context.Context, class work.Class, term int64, cause trim.Cause, all ...wantedTrim,
+) (submitted, error) {
 	w := &s.writtenTrims
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -78,6 +80,7 @@ func (s *Store) appendPoints(ctx context.Context, class work.Class, term int64, 
 		class.ReplicasOptional = true // the slave cannot return before it has this record
 	}
 	for _, m := range trim.Messages(points, s.SegmentSize()) {
+		m.ReconsumeTimes = int32(cause)
 		if frees {
 			m.Flag = trim.FlagFrees
 		}

@@ -19,7 +19,8 @@ import (
 //   - It takes no space that producers need. No segment is spared after a message was refused. Above
 //     Limits.DeleteAbove a segment is spared only while no producer appends. The same holds once the log has taken half
 //     of the space that Limits.MaxBytes leaves free, because users size their disks by that limit.
-//   - The messages of a topic without known groups may never be read. They count only while no producer appends.
+//   - The messages of a topic without groups may never be read. They count only if the user consumes the topic by
+//     trimming it, or a group may be unknown, and only while no producer appends.
 
 const (
 	// maxGrowth suffices for four groups that take and acknowledge the smallest messages one at a time.
@@ -73,7 +74,7 @@ func (r *run) findSpared(ctx context.Context, f *findings, readers []reader) (s 
 	return s, nil
 }
 
-// mayBeUnread reports whether the oldest segment has messages that wait for a group which the store does not know.
+// mayBeUnread reports whether the oldest segment has messages that wait for a reader which the store does not know.
 func (r *run) mayBeUnread(ctx context.Context, f *findings, readers []reader, isIdle bool) (bool, error) {
 	var j journal
 	if !f.groupsKnown {
@@ -90,10 +91,22 @@ func (r *run) mayBeUnread(ctx context.Context, f *findings, readers []reader, is
 			isRead[one.queue.Topic()] = true
 		}
 	}
+	mayHaveGroup, isTrimmed := j.mayHaveGroups() || f.lacksNodeGroups, r.options.Trims.TrimmedByUser()
 	keeper, err := r.findKeeper(ctx, f.oldest.end(), func(topic string) bool {
-		return !trim.IsSystemTopic(topic) && !isRead[topic]
+		return !trim.IsSystemTopic(topic) && !isRead[topic] && (mayHaveGroup || isTrimmed[topic])
 	})
 	return keeper != "", err
+}
+
+// lacksNodeGroups reports whether a node may have groups that listReaders does not find: its master still waits for
+// the offsets of the others, or its store was opened without it.
+func (r *run) lacksNodeGroups(ctx context.Context) bool {
+	o := &r.options
+	if o.Progress == nil {
+		commits := o.Dispatcher.Queues().Get(work.JournalTopic, work.OffsetQueue)
+		return commits != nil && commits.Exists()
+	}
+	return o.Host.IsMaster() && !o.Progress.AreGroupsKnown(ctx)
 }
 
 // inspectProgress finds out which of the exceeded limits the store would meet without its records of progress. copies

@@ -25,6 +25,8 @@ type saved struct {
 	Body []byte `json:"body"`
 	// Partial has the partial points in the same way.
 	Partial []byte `json:"partial,omitempty"`
+	// ByUser has Table.byUser in the same way. The files of the releases up to 0.6 lack it.
+	ByUser []byte `json:"byUser,omitempty"`
 }
 
 func (t *Table) file() layout.Sealed {
@@ -37,14 +39,14 @@ type state struct{ *Table }
 // Restore replaces all points by those of the file, or by none.
 func (t state) Restore(ctx context.Context) (from int64) {
 	t.mu.Lock()
-	t.points = map[consumequeue.Named]*point{}
+	t.points, t.byUser = map[consumequeue.Named]*point{}, map[consumequeue.Named]int64{}
 	t.mu.Unlock()
 	t.unsaved = 0
 	if t.options.Dispatcher.TrimQueue() == nil {
 		return 0
 	}
 	var s saved
-	var points []Point
+	var points, byUser []Point
 	err := t.file().Read(&s)
 	if err == nil {
 		points, err = decode(s.Body, s.Last.Physical)
@@ -54,20 +56,30 @@ func (t state) Restore(ctx context.Context) (from int64) {
 		partial, err = decode(s.Partial, s.Last.Physical)
 		points = append(points, partial...)
 	}
+	cause := ByUser // of the points in a file that does not tell
+	if err == nil && len(s.ByUser) > 0 {
+		cause = ByLimit
+		byUser, err = decode(s.ByUser, s.Last.Physical)
+	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		t.options.Logger.Warn("reading all trim records instead of a file", "file", t.file().Path, "error", err)
 	}
 	if err != nil || !t.reader.Has(ctx, s.Last) {
 		return 0
 	}
-	t.raise(points, s.Last.Physical)
+	t.raise(points, s.Last.Physical, cause)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, p := range byUser {
+		t.byUser[p.Queue()] = p.Physical
+	}
 	return s.Last.Physical + 1
 }
 
 // Apply raises the points in a trim record.
 func (t state) Apply(v *message.View) error {
 	points, err := decode(v.Body(), v.PhysicalOffset())
-	t.raise(points, v.PhysicalOffset())
+	t.raise(points, v.PhysicalOffset(), Cause(v.ReconsumeTimes()))
 	t.unsaved += len(points)
 	return err
 }
@@ -83,7 +95,7 @@ func (t state) Snapshot(at statelog.Mark) func(context.Context) error {
 	if t.unsaved < max(minUnsaved, len(t.points)/8) {
 		return nil
 	}
-	s := saved{Last: at.Last, Body: []byte{version}, Partial: []byte{partialVersion}}
+	s := saved{Last: at.Last, Body: []byte{version}, Partial: []byte{partialVersion}, ByUser: []byte{version}}
 	for name, p := range t.points {
 		if p.record > at.Last.Physical { // the table is beyond a skipped record
 			return nil
@@ -92,6 +104,9 @@ func (t state) Snapshot(at statelog.Mark) func(context.Context) error {
 		if p.partial.offset > 0 {
 			s.Partial = Point{name.Topic, name.ID, p.partial.physical, p.partial.offset}.appendTo(s.Partial)
 		}
+	}
+	for name, record := range t.byUser {
+		s.ByUser = Point{name.Topic, name.ID, min(record, at.Last.Physical), 0}.appendTo(s.ByUser)
 	}
 	t.unsaved = 0
 	return func(ctx context.Context) error {

@@ -27,6 +27,16 @@ func (p Point) Queue() consumequeue.Named { return consumequeue.Named{Topic: p.T
 // spends its reserve on it. Readers of those records ignore the flag.
 const FlagFrees = 1
 
+// Cause tells who has asked for a trim. Its record has it in the field ReconsumeTimes, which earlier releases ignore.
+// A further bit in the flag would hide [FlagFrees] from them.
+type Cause int32
+
+// The causes of a trim. All records of the releases up to 0.6 count as ByUser.
+const (
+	ByUser Cause = iota
+	ByLimit
+)
+
 // The body of a trim record is a version byte and one or more points. Numbers are big-endian.
 //
 //	0   8   physical offset

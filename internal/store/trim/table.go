@@ -55,6 +55,8 @@ type Table struct {
 
 	mu     sync.RWMutex
 	points map[consumequeue.Named]*point // guarded by mu
+	// byUser has the physical offset of the last record with a user's trim of each queue. Guarded by mu.
+	byUser map[consumequeue.Named]int64
 
 	counted sync.Map // of *countedQueue by *consumequeue.Queue; saves each pull an allocation
 }
@@ -137,6 +139,19 @@ func (t *Table) Leaving(end int64) (all []consumequeue.Named) {
 	return all
 }
 
+// TrimmedByUser returns the topics for which the log has a user's trim. It does not catch up.
+func (t *Table) TrimmedByUser() map[string]bool {
+	topics, logMin, tombstones := map[string]bool{}, t.log.Min(), t.options.Dispatcher.Tombstones()
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	for q, record := range t.byUser {
+		if record >= max(logMin, tombstones.Below(q.Topic, q.ID)) {
+			topics[q.Topic] = true
+		}
+	}
+	return topics
+}
+
 // pointOf returns the point of a queue, or nil.
 func (t *Table) pointOf(ctx context.Context, topic string, id int32) (*point, error) {
 	if t.options.Dispatcher.TrimQueue() == nil {
@@ -154,11 +169,14 @@ func (t *Table) pointOf(ctx context.Context, topic string, id int32) (*point, er
 func (t *Table) CatchUp(ctx context.Context) error { return t.reader.CatchUp(ctx) }
 
 // raise applies the points of the record at a physical offset.
-func (t *Table) raise(points []Point, record int64) {
+func (t *Table) raise(points []Point, record int64, cause Cause) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, p := range points {
 		name := consumequeue.Named{Topic: p.Topic, ID: p.QueueID}
+		if cause == ByUser {
+			t.byUser[name] = record
+		}
 		old := cmp.Or(t.points[name], &point{})
 		next := &point{physical: old.physical, partial: old.partial, record: record}
 		switch {
@@ -184,4 +202,5 @@ func (t *Table) Forget() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	maps.DeleteFunc(t.points, func(_ consumequeue.Named, p *point) bool { return p.record < logMin })
+	maps.DeleteFunc(t.byUser, func(_ consumequeue.Named, record int64) bool { return record < logMin })
 }
