@@ -50,14 +50,12 @@ func (s *Store) diskOf(dir string) fsutil.Usage {
 }
 
 // spaceFor returns the bytes to which the files in a directory must be in proportion, or 0 if the space is ample.
-//
-// MaxBytes counts only if the store has chosen its sizes from it. Other stores may have to match a RocketMQ broker.
 func (s *Store) spaceFor(dir string) int64 {
 	space := int64(ampleSpace)
 	if all := s.diskOf(dir).All; all > 0 {
 		space = min(space, all)
 	}
-	if limit := s.options.Retention.MaxBytes; limit > 0 && limit < space && s.hasOwnSizes() {
+	if limit := s.options.Retention.MaxBytes; limit > 0 && limit < space && s.sizesFollowMaxBytes(space) {
 		space = limit
 	}
 	if space == ampleSpace {
@@ -66,16 +64,20 @@ func (s *Store) spaceFor(dir string) int64 {
 	return space
 }
 
-// hasOwnSizes reports whether the store is new or has small queue files, and the options leave the sizes to it.
-func (s *Store) hasOwnSizes() bool {
+// sizesFollowMaxBytes reports whether the files on a disk with some bytes of space are in proportion to MaxBytes.
+//
+// A RocketMQ broker, or a program that names RocketMQ's sizes, cannot open other files. So a new store gives those
+// sizes up only if its disk is too small for them anyway, or if one queue file would be larger than the whole log.
+func (s *Store) sizesFollowMaxBytes(space int64) bool {
 	if s.options.SegmentSize != 0 || s.options.QueueFileSize != 0 {
 		return false
 	}
 	if len(s.log.Segments()) == 0 {
-		return true
+		return space < ampleSpace || s.options.Retention.MaxBytes < consumequeue.DefaultFileSize
 	}
+	// A store that has chosen small queue files keeps a small index. It always chooses a power of two of entries.
 	recorded := layout.RecordedQueueFileSize(s.paths)
-	return recorded > 0 && recorded < consumequeue.DefaultFileSize
+	return recorded < consumequeue.DefaultFileSize && bits.OnesCount64(uint64(recorded/consumequeue.EntrySize)) == 1
 }
 
 // newQueueFileSize returns the size of the first queue file in bytes, or 0 for that of RocketMQ.

@@ -62,7 +62,8 @@ type Retention struct {
 	// MaxBytes deletes the oldest segments of a larger log. 0: no limit. The log keeps MaxBytes and up to one segment
 	// more. Without Options.SegmentSize, a new store gets segments of a quarter of MaxBytes (64 KiB to 1 GiB), which
 	// also limits the size of a message. Segments that are larger than both MaxBytes and 16 MiB are refused.
-	// Below 2 GiB, such a store also gets smaller queue files and index files, unless Options.QueueFileSize is set.
+	// Below 6 MB, or on a disk of less than 2 GiB, such a store also gets queue files and index files in proportion to
+	// MaxBytes, unless Options.QueueFileSize is set.
 	//
 	// The copies of waiting messages do not count: see package schedule.
 	//

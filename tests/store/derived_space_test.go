@@ -3,6 +3,7 @@ package store_test
 import (
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -107,4 +108,57 @@ func TestLargeIndexFileGoesWithItsRecords(t *testing.T) {
 	appendWithKeys(t, s, 2*messages, 2*messages+1)
 	findsKeyOf(t, s, 2*messages)
 	storetest.Sound(t, s)
+}
+
+// fileSizesAfterAppend opens a store, appends a message with keys, and returns the sizes of its queue file and index
+// file. It skips the test on a disk that is too small for those of RocketMQ.
+func fileSizesAfterAppend(t *testing.T, dir string, o warmlog.Options) (sizes [2]int64) {
+	t.Helper()
+	if disk, err := fsutil.DiskUsage(dir); err == nil && disk.All > 0 && disk.All < 2<<30 {
+		t.Skip("needs a temporary directory on a disk of 2 GiB")
+	}
+	s, err := warmlog.Open(dir, o)
+	must(t, err)
+	t.Cleanup(func() { _ = s.Close() })
+	appendWithKeys(t, s, 0, 1)
+	must(t, s.Close())
+	for i, pattern := range []string{"consumequeue/orders/0/*", "index/*"} {
+		files, err := filepath.Glob(filepath.Join(dir, pattern))
+		if err != nil || len(files) != 1 {
+			t.Fatalf("%s matches %v, want one file; error: %v", pattern, files, err)
+		}
+		info, err := os.Stat(files[0])
+		must(t, err)
+		sizes[i] = info.Size()
+	}
+	return sizes
+}
+
+const rocketMQIndexSize = 420_000_040
+
+func TestNewStoreWithMaxBytesHasTheQueuesAndIndexOfRocketMQ(t *testing.T) {
+	t.Parallel()
+	for _, maxBytes := range []int64{6_000_000, 64 << 20, 1 << 30} {
+		got := fileSizesAfterAppend(t, t.TempDir(), warmlog.Options{Retention: warmlog.Retention{MaxBytes: maxBytes}})
+		if want := [2]int64{6_000_000, rocketMQIndexSize}; got != want {
+			t.Errorf("with a MaxBytes of %d the files have %v bytes, want %v", maxBytes, got, want)
+		}
+	}
+}
+
+func TestMaxBytesLimitsTheIndexOnlyOfAStoreThatHasChosenItsSizes(t *testing.T) {
+	t.Parallel()
+	for name, want := range map[string][2]int64{
+		"release 0.6": {40_960, 5_505_064},
+		"the user":    {20_000, rocketMQIndexSize},
+	} {
+		dir, limits := t.TempDir(), warmlog.Retention{MaxBytes: 64 << 20}
+		s := storetest.Create(t, dir, warmlog.Options{QueueFileSize: want[0], NoIndex: true})
+		_, err := s.Append(t.Context(), &message.Message{Topic: "keyless"})
+		must(t, err)
+		must(t, s.Close())
+		if got := fileSizesAfterAppend(t, dir, warmlog.Options{Retention: limits}); got != want {
+			t.Errorf("after %s has chosen the size of queue files, the files have %v bytes, want %v", name, got, want)
+		}
+	}
 }
