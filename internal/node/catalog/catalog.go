@@ -35,7 +35,7 @@ type Catalog struct {
 	hasOthers   bool
 	isAttached  atomic.Bool
 
-	hasTable atomic.Bool // a file or a document has brought entries
+	hasTable atomic.Bool // a document, or the file of a node or broker, has brought entries
 	inDoubt  atomic.Bool // retention was told so
 	lacks    atomic.Bool // the table lacks records that the log cannot supply
 
@@ -82,6 +82,9 @@ func (c *Catalog) Load() {
 	}
 	c.file, c.saved, c.rest, c.loaded = stored.File, c.at, stored.Rest, stored.Version
 	c.install(c.topics.snapshotOf(&stored.Topics, c.at))
+	if c.isOfBroker && stored.isOfProgram() {
+		c.hasTable.Store(false) // so the node neither writes nor sends the file before the log has a record of a topic
+	}
 }
 
 // CheckFile returns the failure of Load if the open store has records of topics. Earlier releases did not read
@@ -107,7 +110,7 @@ func (c *Catalog) Attach(ctx context.Context, store *warmlog.Store, r *replicati
 	c.keeper.Start()
 }
 
-// isUsed reports whether the catalogue may have an entry. Each pull calls it.
+// isUsed reports whether the catalogue may have an entry to maintain. Each pull calls it.
 func (c *Catalog) isUsed() bool {
 	return c.isAttached.Load() && (c.parts.Queues.HasTopicRecords() || c.hasTable.Load())
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/node/configfile"
+	"github.com/warmlog/warmlog/internal/store/trim"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -54,6 +55,18 @@ type Stored struct {
 	File            *progress.File
 
 	mark *mark // nil unless a Catalog has written the file
+}
+
+// isOfProgram reports whether the file shows no trace of a node or broker. A program can keep its own topics there with
+// package progress, and a save would overwrite its changes. Our tables have stamps or limits, and those of RocketMQ
+// list its internal topics.
+func (s *Stored) isOfProgram() bool {
+	for name, topic := range s.Table {
+		if _, isOfNode := ownOf(&topic); isOfNode || trim.IsInternalTopic(name) {
+			return false
+		}
+	}
+	return s.Stamps == nil
 }
 
 // Open reads the file. The caller holds the lock of the store for as long as it saves the file. logger may be nil.
