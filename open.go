@@ -162,6 +162,7 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 		Fetched: s.fetched, Supply: s.supply, Prefetch: s.prefetch, History: &s.history, Fetcher: fetcher,
 		Archive: s.archiver, IsNode: s.groups != nil, LocalBounds: s.localBounds, LocalMessages: s.localMessages,
 		KnowsDispatched: !s.readOnly || s.recovered.Plan.TrustState, InCallback: s.acks.inCallback,
+		IsPausedByUser: s.isPausedByUser,
 	})
 	s.startLoops()
 	return s, nil

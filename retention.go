@@ -199,8 +199,14 @@ func (s *Store) SetRetention(r Retention) error {
 // ResumeRetention ends Options.PauseRetention. It has no effect if retention is not paused.
 func (s *Store) ResumeRetention() {
 	if !s.readOnly {
+		s.isResumed.Store(true)
 		s.retention.Resume()
 	}
+}
+
+// isPausedByUser is [parts.Parts.IsPausedByUser].
+func (s *Store) isPausedByUser() bool {
+	return s.options.PauseRetention && !parts.SetupOf(&s.options).PausesForStart && !s.isResumed.Load()
 }
 
 // Unread is the number of messages of a queue that are deleted before a consumer group has read them.

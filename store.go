@@ -138,6 +138,7 @@ type Store struct {
 	replicas    atomic.Pointer[replicas] // nil: appends do not wait for other stores
 	inherited   atomic.Int64             // the end of the log when the store last became a master
 	roleChanges atomic.Int64             // changed within enterAlone
+	isResumed   atomic.Bool              // by ResumeRetention
 	observers   observers
 
 	closing      atomic.Pointer[string] // the step that Close waits for

@@ -220,7 +220,7 @@ func (b *Broker) nodeOptions() lifecycle.Options {
 	options.Store.Logger = o.Logger
 	options.Store.PauseRetention = true // see resumeRetention
 	setup := parts.SetupOf(&options.Store)
-	setup.ClientMark, setup.FixedLimits = clientMark, true
+	setup.ClientMark, setup.FixedLimits, setup.PausesForStart = clientMark, true, true
 	readers := func(topic string, queue int32) iter.Seq2[string, int64] {
 		// Retention is paused until the offsets and the settings are open.
 		return b.cluster.Settings().Readers(topic, b.offsets.Readers(topic, queue))

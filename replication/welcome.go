@@ -30,7 +30,10 @@ func (n *Node) introduceWanting(l *link, why purpose, what want) (nonce []byte, 
 		Epochs: st.Epochs, Wants: what, DeadAfter: n.o.DeadAfter, Report: &report, Full: n.isFull(), Clears: true,
 		Acks: n.o.ExpectedAcks, Adopts: true, KnowsArchives: true,
 	}
-	if why == toFollow || what == wantsLog {
+	// While retention is paused, a slave keeps all segments, so it copies all. A node that is about to lead still takes
+	// the short copy, because the whole group waits for it.
+	followsWithLimits := why == toFollow && !n.parts.IsPausedByUser()
+	if followsWithLimits || what == wantsLog {
 		h.Demand = n.demand()
 	}
 	if why == toFollow {

@@ -21,6 +21,7 @@ import (
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/node/network"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/memlease"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/node"
@@ -102,6 +103,7 @@ func (p *process) options() node.Options {
 	o := node.Options{ClientAddress: p.clientAddress, Store: p.storeOptions(), RoleChanged: p.roleChanged}
 	o.Logger = p.logger()
 	o.Store.Durability, o.Store.PauseRetention = r.durability, true
+	parts.SetupOf(&o.Store).PausesForStart = true // so that an empty slave copies only what its limits keep
 	o.Store.Retention = r.limits.own[p.machine]
 	o.Store.Retention.Interval = 2 * time.Second
 	if r.window > 0 {

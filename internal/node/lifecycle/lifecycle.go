@@ -70,7 +70,9 @@ func Open(ctx context.Context, dir string, o Options) (*Node, error) {
 	}
 	n := &Node{options: o, started: make(chan struct{}), sharing: wake.NewJob(), watching: wake.NewJob()}
 	o.Store.Events.Locked = func() error { return n.loadOffsets(dir) }
-	o.Store.PauseRetention = true // until the offsets have the commits in the log
+	if !o.Store.PauseRetention { // pause until the offsets have the commits in the log
+		o.Store.PauseRetention, parts.SetupOf(&o.Store).PausesForStart = true, true
+	}
 	parts.SetupOf(&o.Store).Groups = &n.groups
 	parts.SetupOf(&o.Store).KeepsOwnLog = o.keepsOwnLog()
 	if n.catalog = catalog.New(dir, o.Logger); o.HasCatalog {

@@ -55,6 +55,8 @@ type Parts struct {
 	Reserve   *reserve.Reserve
 	Threshold *pagecache.Threshold
 	Flushed   bool // the store syncs each record before it is acknowledged
+	// IsPausedByUser reports whether the user has set Options.PauseRetention, and has not resumed retention yet.
+	IsPausedByUser func() bool
 	// FormerEnd is the physical offset that a log had reached before Open found it shorter, or 0.
 	FormerEnd int64
 	// SyncHadFailed is set if the last writer has recorded a failed sync of the log.

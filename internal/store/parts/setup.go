@@ -12,6 +12,8 @@ type Setup struct {
 	Repairing bool
 	// KeepsOwnLog is set for a slave that will lead without a copy of another log.
 	KeepsOwnLog bool
+	// PausesForStart is set if Options.PauseRetention is a step of the start, and not the wish of the user.
+	PausesForStart bool
 	// Groups is nil unless the store belongs to a node.
 	Groups Groups
 	// Catalog is nil unless the store belongs to a node of package node.
