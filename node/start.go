@@ -91,7 +91,15 @@ func (n *Node) join(ctx context.Context, r *PullRequest) {
 	if r.Offset != Committed && n.offsets.IsFormer(p) { // its consumer has to be moved first
 		return
 	}
+	if _, found := n.offsets.Offset(p); found {
+		return
+	}
 	_ = n.begin(ctx, p, r.Stay && n.router.Leads()) // the read or the first commit reports a failure
+	// A group without an offset may commit its first results from anywhere. The offset that it has got here is only
+	// meant to keep its messages, and must not make that commit fail.
+	if first, found := n.offsets.Offset(p); found && first < r.Offset {
+		n.offsets.Pass(p, first, r.Offset)
+	}
 }
 
 // firstOffset returns the first message of a queue that a group can still get. stays is set for a consumer that reads
