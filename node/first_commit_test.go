@@ -5,6 +5,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 func TestNewGroupOfATrimmedTopicCommitsFromItsFirstPull(t *testing.T) {
@@ -22,5 +23,20 @@ func TestNewGroupOfATrimmedTopicCommitsFromItsFirstPull(t *testing.T) {
 		m.pull(0)
 		isRefusedAt(t, m.putResults(step(3, 6), "twin"), 0)
 		m.hasResults("first")
+	})
+}
+
+func TestGroupThatAFailOverHasLostStoresItsResultsAgain(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		a, b := openPair(t, trimsConsumed)
+		a.put(0, "old", 9)
+		b.follows(a)
+		b.close()
+		storetest.Must(t, a.putResults(step(0, 3), "lost"))
+		a.close()
+		storetest.Must(t, b.open().Promote(t.Context(), true))
+		waitfor.Call(t, "the master", b.Ready)
+		b.pull(3)
+		isRefusedAt(t, b.putResults(step(3, 6), "second"), 0)
 	})
 }

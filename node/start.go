@@ -96,7 +96,11 @@ func (n *Node) join(ctx context.Context, r *PullRequest) {
 	}
 	_ = n.begin(ctx, p, r.Stay && n.router.Leads()) // the read or the first commit reports a failure
 	// A group without an offset may commit its first results from anywhere. The offset that it has got here is only
-	// meant to keep its messages, and must not make that commit fail.
+	// meant to keep its messages, and must not make that commit fail. But if a fail-over may have lost the group
+	// together with its results, the refusal makes the consumer store them again.
+	if _, mayBeLost := n.offsets.Fallback(p); mayBeLost || !n.router.Leads() {
+		return
+	}
 	if first, found := n.offsets.Offset(p); found && first < r.Offset {
 		n.offsets.Pass(p, first, r.Offset)
 	}
