@@ -19,6 +19,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/memlease"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/internal/testing/tempdir"
@@ -227,7 +228,8 @@ func (m *machine) storeOptions() warmlog.Options {
 	o.Retention = m.retention
 	if ahead := m.clockAhead; ahead != 0 {
 		o.Clock = func() time.Time { return time.Now().Add(ahead) }
-		o.PauseRetention = true // which would trust that clock
+		// Retention would trust that clock. The limits still apply to a first copy.
+		o.PauseRetention, parts.SetupOf(&o).PausesForStart = true, true
 	}
 	return o
 }
