@@ -19,7 +19,7 @@ import (
 
 // A test of a release is a black-box test unless it reaches into internals. A declaration does so if it names
 //
-//   - something in an internal package, other than the test helpers and formatPackages,
+//   - something in an internal package, other than the test helpers, formatPackages and setNetwork,
 //   - something that a test file declares in the tested package itself, as export_test.go does,
 //   - runtime.Stack, which shows the names of private functions, or
 //   - another declaration that reaches into internals, in the tests or their helpers.
@@ -37,6 +37,9 @@ var formatPackages = []string{"internal/files/layout", "internal/store/keyindex"
 type symbol struct{ dir, name string }
 
 var runtimeStack = symbol{"runtime", "Stack"}
+
+// setNetwork gives a node the network of a bubble. It shows nothing of the node: see writeNetworkModule.
+var setNetwork = symbol{"internal/node/network", "Set"}
 
 func methodSymbol(dir, name string) symbol {
 	if token.IsExported(name) {
@@ -147,7 +150,7 @@ func (b *blackBox) exclude(d *declaration) {
 }
 
 func (b *blackBox) isInternal(s symbol) bool {
-	if strings.HasPrefix(s.dir, helperPrefix) || slices.Contains(formatPackages, s.dir) {
+	if strings.HasPrefix(s.dir, helperPrefix) || slices.Contains(formatPackages, s.dir) || s == setNetwork {
 		return b.internal[s]
 	}
 	return b.internal[s] || s == runtimeStack || strings.Contains("/"+s.dir, "/internal/")

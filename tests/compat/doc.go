@@ -26,20 +26,23 @@
 // A new command, kind of output line or metric enters a baseline only if a test makes the tool show it. Extend
 // output_test.go or http_test.go before the next release is recorded.
 //
-// # The tests of the last release
+// # The tests of releases
 //
 // A baseline shows names and types, but not what a call does. So a long test takes the black-box tests of node, group
-// and tests/store from the newest release that has a baseline, and runs them with -short against the working tree. It
+// and tests/store from each release since 0.5, and runs them with -short against the working tree. It
 // needs the history of the repository. blackbox_test.go has the rule that selects the tests, and -v counts them:
 //
 //	WARMLOG_TESTS=long go test ./tests/compat -v -run TestsOfRelease
 //
-// The flag -release REV selects another release, and -only PATTERN some of its tests. If one fails, a program of that
+// The flag -release REV selects one release, and -only PATTERN some of its tests. If one fails, a program of that
 // release may fail, too, so repair the code. Two lists beside the baseline name the exceptions, each in a line
 // "PACKAGE TEST: REASON". TEST may be a subtest, and it must exist.
 //
 //	corrected-tests.txt  tests that expect a wrong result, which was corrected; they must fail
 //	racy-tests.txt       tests that fail by chance, because they have a race of their own; their result does not count
+//
+// The tests use the helpers in the internal/testing of their own release, so a later repair of a helper does not reach
+// them.
 //
 // No test is repeated. In each package, more than two thirds of all tests must run and pass.
 package compat

@@ -209,6 +209,13 @@ func TestMetricsAreKept(t *testing.T) {
 		return strings.Count(master.request("GET /healthz").body, "\n") > 1
 	})
 	addMetrics(current, "master", master.request("GET /metrics").body)
+	if hasCommand(t, "restore") { // releases up to 0.5 have no archive
+		archiving := serve(t, "--archive", t.TempDir())
+		all := facts{}
+		addMetrics(all, "master", archiving.request("GET /metrics").body)
+		maps.DeleteFunc(all, func(subject string, _ []string) bool { return !strings.Contains(subject, "_archive_") })
+		maps.Copy(current, all)
+	}
 	guard(t, "metrics.txt", current.String(), compareMetrics)
 }
 

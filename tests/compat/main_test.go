@@ -62,7 +62,7 @@ func checkOut(revision string) (dir string, err error) {
 	if err != nil {
 		return "", err
 	}
-	dir = filepath.Join(workDir, "release")
+	dir = filepath.Join(workDir, "release-"+revision)
 	return dir, os.CopyFS(dir, files)
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 )
 
 // outputs collects the JSON fields that commands print.
@@ -42,14 +43,27 @@ func (o *outputs) add(command string, s stream, lines []string) {
 // run runs a command with --json, checks its exit code, and adds what it has printed to one stream.
 func (o *outputs) run(s stream, code int, command string, args ...string) {
 	o.t.Helper()
-	p := start(o.t, nil, slices.Concat(strings.Fields(command), args, []string{"--json"})...)
-	o.add(command, s, p.wait(code).lines(s))
+	o.runAs(command, s, code, append(strings.Fields(command), args...)...)
 }
 
-// messages has each field that append --json accepts. A line with an unknown field is refused.
-const messages = `{"topic":"orders","queue":0,"tags":"paid","keys":"k1","properties":{"a":"b"},"body":"first body"}
+// runAs is run for a form of a command that prints other fields, and so needs a name of its own.
+func (o *outputs) runAs(name string, s stream, code int, args ...string) {
+	o.t.Helper()
+	o.add(name, s, start(o.t, nil, slices.Concat(args, []string{"--json"})...).wait(code).lines(s))
+}
+
+// hasCommand reports whether the tool has a command. That of a release which is recorded may lack it.
+func hasCommand(t *testing.T, name string) bool {
+	return start(t, nil, name, "--help").exitCode() == 0
+}
+
+// These have each field that append --json accepts. A line with an unknown field is refused.
+const (
+	messages = `{"topic":"orders","queue":0,"tags":"paid","keys":"k1","properties":{"a":"b"},"body":"first body"}
 {"topic":"orders","bodyBase64":"c2Vjb25k"}
 `
+	messageWithHeaders = `{"topic":"a","headers":[{"name":"a","value":"b"},{"nameBase64":"/w==","valueBase64":"/w=="}]}`
+)
 
 // newStore appends lines to a new store, and returns its directory.
 func (o *outputs) newStore(lines string, code int) string {
@@ -71,6 +85,15 @@ func TestJSONOutputIsKept(t *testing.T) {
 	o.replication()
 	o.broker()
 	o.operation()
+	if hasCommand(t, "restore") { // releases up to 0.5 lack all of these
+		o.run(stdout, 0, "version")
+		o.run(stdout, 0, "cat", o.newStore(messageWithHeaders, 0))
+		o.administration()
+		o.users()
+		o.archive()
+		o.voters()
+		o.lostSlave()
+	}
 	o.run(stdout, 0, "demo", "--messages", "200", "--body", "100", "--memory", "10000")
 	o.run(stdout, 0, "demo failover", "--phase", "1ms")
 	if usage := start(t, nil, "--help").wait(0).lines(stdout); strings.Contains(strings.Join(usage, ""), "--version") {
@@ -143,7 +166,7 @@ func (o *outputs) broker() {
 
 // operation runs the commands for a running pair of brokers.
 func (o *outputs) operation() {
-	if start(o.t, nil, "status", "--help").exitCode() != 0 { // releases up to 0.4 lack them
+	if !hasCommand(o.t, "status") { // releases up to 0.4 lack them
 		return
 	}
 	dir := o.t.TempDir()
@@ -160,4 +183,78 @@ func (o *outputs) operation() {
 	o.run(stdout, 0, "lags", dir)
 	o.run(stdout, 0, "promote", "--broker", master.Address)
 	o.run(stdout, 0, "in-sync", "0", "--broker", master.Address)
+}
+
+// administration runs the commands for topics and groups.
+func (o *outputs) administration() {
+	b := serve(o.t)
+	at := "--broker=" + b.Address
+	o.run(stdout, 0, "topics create", "orders", at, "--queues", "1", "--retention", "30d")
+	o.run(stdout, 0, "topics change", "orders", at, "--queues", "2")
+	o.run(stdout, 0, "send", at, "--topic", "orders", "--body", "first")
+	b.connect().call(remoting.UpdateAndCreateGroup, `{"groupName":"billing"}`)
+	for _, command := range []string{"topics", "topics list", "groups", "groups list"} {
+		o.run(stdout, 0, command, at)
+	}
+	o.run(stdout, 0, "groups delete", "billing", at)
+	o.run(stdout, 0, "topics delete", "orders", at)
+}
+
+func (o *outputs) users() {
+	login := func(text string) string {
+		path := filepath.Join(o.t.TempDir(), "login")
+		storetest.Must(o.t, os.WriteFile(path, []byte(text), 0o600))
+		return path
+	}
+	admin := "--admin-file=" + login("root:first phrase")
+	at := "--broker=" + serve(o.t, admin).Address
+	o.run(stdout, 0, "users create", "shop", at, admin, "--password-file", login("second phrase"))
+	o.run(stdout, 0, "users grant", "shop", at, admin, "--resource", "Topic:orders", "--actions", "Pub,Sub")
+	o.run(stdout, 0, "users revoke", "shop", at, admin, "--resource", "Topic:orders", "--actions", "Pub")
+	o.run(stdout, 0, "users show", "shop", at, admin)
+	o.run(stdout, 0, "users change", "shop", at, admin, "--disabled")
+	o.run(stdout, 0, "users", at, admin)
+	o.run(stdout, 0, "users list", at, admin)
+	o.run(stdout, 0, "users delete", "shop", at, admin)
+}
+
+func (o *outputs) archive() {
+	bucket := o.t.TempDir()
+	b := serve(o.t, "--archive", bucket+"?max-delay=1ms")
+	b.connect().awaitFirstSend()
+	awaitOutput(o.t, "Orders", "cat", bucket)
+	b.kill()
+	for _, command := range []string{"cat", "inspect", "verify"} {
+		o.runAs(command+" ARCHIVE", stdout, 0, command, bucket)
+	}
+	o.run(stdout, 0, "restore", bucket, o.t.TempDir())
+	o.run(stdout, 0, "demo archive", "--limit", "256KiB")
+}
+
+// voters omits the subcommands of voters, which print the same list.
+func (o *outputs) voters() {
+	address := testport.Address(o.t)
+	lease := "--lease=raft://" + address
+	arbiter := start(o.t, nil, "arbiter", "--json", "--dir", o.t.TempDir(), "--voter", address, lease)
+	o.add("arbiter", stdout, arbiter.await(stdout, 1))
+	awaitOutput(o.t, "leader", "voters", lease)
+	o.run(stdout, 0, "voters", lease)
+}
+
+// lostSlave runs the commands for a slave that had older messages than its master.
+func (o *outputs) lostSlave() {
+	master := serve(o.t, "--in-sync", "1", "--retention-bytes", "1MiB")
+	slave := serve(o.t, "--broker-id", "1", "--master-ha", master.HA)
+	at, c := "--broker="+master.Address, master.connect()
+	c.awaitFirstSend()
+	for range 30 {
+		c.call(remoting.SendMessageV2, strings.Repeat("x", 60000), toOrders...)
+	}
+	c.call(remoting.DeleteExpiredCommitLog, "")
+	awaitOutput(o.t, "\nsource ", "status", at)
+	start(o.t, nil, "in-sync", "0", at).wait(0)
+	slave.kill()
+	awaitOutput(o.t, "source-absent", "status", at)
+	o.run(stdout, 0, "give-up", "broker-1", at, "--force")
+	o.run(stdout, 0, "remove-node", "broker-1", at)
 }

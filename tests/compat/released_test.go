@@ -12,15 +12,19 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
 var (
-	releaseFlag = flag.String("release", "", "run the tests of this git revision, instead of the last release's")
+	releaseFlag = flag.String("release", "", "run the tests of this git revision, instead of those of the releases")
 	onlyFlag    = flag.String("only", "", "run only the release's tests that match this pattern, and ignore its lists")
 )
+
+// oldestTested is release 0.5, the first one whose tests run against later code.
+const oldestTested = "5e1a8c7"
 
 // releasedPackages have the tests that use the library as a program does.
 var releasedPackages = []string{"node", "group", "tests/store"}
@@ -35,7 +39,15 @@ func TestTestsOfReleasePass(t *testing.T) {
 		t.Skip("skipped by design: it has no baseline")
 	}
 	t.Parallel()
-	release := chosenRelease(t)
+	for _, release := range chosenReleases(t) {
+		t.Run(release, func(t *testing.T) {
+			t.Parallel()
+			runTestsOf(t, release)
+		})
+	}
+}
+
+func runTestsOf(t *testing.T, release string) {
 	excuses, err := readExcuses(filepath.Join("testdata", release))
 	storetest.Must(t, err)
 	root, err := checkOut(release)
@@ -71,20 +83,25 @@ func TestTestsOfReleasePass(t *testing.T) {
 	}
 }
 
-// chosenRelease returns the revision of the flag, or else the newest one that has a baseline.
-func chosenRelease(t *testing.T) string {
+// chosenReleases returns the revision of the flag, or else those with a baseline from oldestTested on.
+func chosenReleases(t *testing.T) []string {
 	if *releaseFlag != "" {
-		return *releaseFlag
+		return []string{*releaseFlag}
 	}
-	args := []string{"log", "-1", "--format=%S"} // prints the argument that names the newest commit
+	args := []string{"log", "--no-walk", "--format=%S"} // prints its arguments, the newest commit first
 	for _, baseline := range baselines(t, "api.txt") {
 		args = append(args, filepath.Base(filepath.Dir(baseline)))
 	}
-	newest, err := outputOf(sourceDir, "git", append(args, "--")...)
+	sorted, err := outputOf(sourceDir, "git", append(args, "--")...)
 	if err != nil {
 		t.Skipf("needs git and the history of the repository: %v", err)
 	}
-	return strings.TrimSpace(string(newest))
+	releases := strings.Fields(string(sorted))
+	oldest := slices.Index(releases, oldestTested)
+	if oldest < 0 {
+		t.Fatalf("%s is not among the releases %v", oldestTested, releases)
+	}
+	return releases[:oldest+1]
 }
 
 // makeWorkspace turns the source of a release into releasedModule, in a workspace with the working tree. The tests then
@@ -102,6 +119,7 @@ func makeWorkspace(root string, b *blackBox) error {
 		text, isSelected := remainders[name]
 		switch {
 		case isSelected:
+			text = bytes.ReplaceAll(text, []byte(modulePath+"/"+setNetwork.dir), []byte(networkModule))
 		case slices.Contains(releasedPackages, path.Dir(name)):
 			return os.Remove(filepath.Join(root, name))
 		case !strings.HasPrefix(name, "internal/"):
@@ -125,8 +143,25 @@ func makeWorkspace(root string, b *blackBox) error {
 	if _, err := outputOf(root, "go", "mod", "edit", "-module", releasedModule); err != nil {
 		return err
 	}
-	_, err = outputOfCommand(goInWorkspace(root, ".", "work", "init", ".", sourceDir))
+	network := filepath.Join(root, "network")
+	if err := writeNetworkModule(network); err != nil {
+		return err
+	}
+	_, err = outputOfCommand(goInWorkspace(root, ".", "work", "init", ".", network, sourceDir))
 	return err
+}
+
+// networkModule lies below modulePath, so it may import an internal package of the working tree.
+const networkModule = modulePath + "/released/network"
+
+// writeNetworkModule writes a module that offers the working tree's setNetwork. Most tests of node need that function,
+// and the release's own version does not accept the options of the working tree.
+func writeNetworkModule(dir string) error {
+	source := `package network; import "` + modulePath + "/" + setNetwork.dir + `"; var Set = network.Set`
+	return os.CopyFS(dir, fstest.MapFS{
+		"go.mod":     {Data: []byte("module " + networkModule)},
+		"network.go": {Data: []byte(source)},
+	})
 }
 
 // goInWorkspace returns a go command for a directory of the workspace.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // processTimeout ends a tool that hangs.
@@ -97,6 +98,23 @@ func (p *process) lines(s stream) []string {
 func (p *process) exitCode() int {
 	<-p.exited
 	return p.cmd.ProcessState.ExitCode()
+}
+
+// kill returns when the process has ended.
+func (p *process) kill() {
+	storetest.Must(p.t, p.cmd.Process.Kill())
+	<-p.exited
+}
+
+// awaitOutput repeats a command until it prints a text.
+func awaitOutput(t *testing.T, want string, args ...string) {
+	t.Helper()
+	waitfor.State(t, want+" in the output of warmlog "+args[0], func() (string, bool) {
+		p := start(t, nil, args...)
+		<-p.exited
+		out := strings.Join(p.lines(stdout), "")
+		return out + strings.Join(p.lines(stderr), ""), strings.Contains(out, want)
+	})
 }
 
 // wait returns when the process has exited with the wanted code.
