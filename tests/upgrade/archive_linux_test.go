@@ -11,13 +11,13 @@ import (
 )
 
 // Only a node in that set can be elected.
-func TestNodeOfTheLastReleaseLeavesTheInSyncSetBeforeTheArchiveBegins(t *testing.T) {
+func TestNodeOfRelease05LeavesTheInSyncSetBeforeTheArchiveBegins(t *testing.T) {
 	t.Parallel()
-	lastRelease.tool(t)
+	release05.tool(t)
 	etcd, bucket := etcdtest.Start(t), t.TempDir()
 	lease := "--lease=etcd://" + etcd.Address
 	old, b, c := newMember(t, 1), newMember(t, 2), newMember(t, 3)
-	old.start(lastRelease, lease, "--init")
+	old.start(release05, lease, "--init")
 	b.start(today, lease, "--archive", bucket)
 	c.start(today, lease, "--archive", bucket)
 	old.client().retry(send("Orders", 0, "order", nil))
@@ -38,7 +38,7 @@ func TestNodeOfTheLastReleaseLeavesTheInSyncSetBeforeTheArchiveBegins(t *testing
 		}
 	}
 	hasLeft()
-	old.start(lastRelease, lease)
+	old.start(release05, lease)
 	waitfor.True(t, "the refusal", func() bool { return strings.Contains(old.output(), "upgrade the older node") })
 	hasLeft()
 }

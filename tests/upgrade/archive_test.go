@@ -16,14 +16,14 @@ import (
 	"github.com/warmlog/warmlog/replication"
 )
 
-func TestLastReleaseOpensAStoreOnlyWithoutAnArchive(t *testing.T) {
+func TestRelease05OpensAStoreOnlyWithoutAnArchive(t *testing.T) {
 	t.Parallel()
-	lastRelease.tool(t)
+	release05.tool(t)
 	ctx, dir, backup := t.Context(), t.TempDir(), t.TempDir()
 	isRefused := func(dir string) {
 		t.Helper()
-		if _, err := lastRelease.try(t, "verify", dir); !strings.Contains(fmt.Sprint(err), "a newer release") {
-			t.Fatalf("the last release returns %v", err)
+		if _, err := release05.try(t, "verify", dir); !strings.Contains(fmt.Sprint(err), "a newer release") {
+			t.Fatalf("release 0.5 returns %v", err)
 		}
 	}
 	o := warmlog.Options{SegmentSize: 64 << 10, QueueFileSize: 10_000}
@@ -47,7 +47,7 @@ func TestLastReleaseOpensAStoreOnlyWithoutAnArchive(t *testing.T) {
 	waitfor.True(t, "the end of the archive", func() bool { return s.Stats().Archive == nil })
 	end := s.Stats().Written
 	storetest.Must(t, s.Close())
-	old := lastRelease.embed(t, nodeproc.Config{Dir: dir, MaxBytes: 128 << 10})
+	old := release05.embed(t, nodeproc.Config{Dir: dir, MaxBytes: 128 << 10})
 	for range 8 {
 		storetest.Must(t, old.Append(nodeproc.Message{Topic: "orders", Body: strings.Repeat("x", 40<<10)}))
 	}
@@ -61,12 +61,12 @@ func TestLastReleaseOpensAStoreOnlyWithoutAnArchive(t *testing.T) {
 	}
 }
 
-func TestNodeOfTheLastReleaseGetsNoLogWithAnArchive(t *testing.T) {
+func TestNodeOfRelease05GetsNoLogWithAnArchive(t *testing.T) {
 	t.Parallel()
 	const reason = "upgrade the older node"
 	ctx, dir, c := t.Context(), t.TempDir(), embeddedConfig(t)
 	c.Listen = testport.Address(t)
-	old := lastRelease.embed(t, c)
+	old := release05.embed(t, c)
 	o := embedded.Options{ClientAddress: "new"}
 	o.Replication.Listen, o.Replication.Master = testport.Address(t), replication.At(c.Listen)
 	o.Store.Archive.Bucket = archive.Dir(t.TempDir())

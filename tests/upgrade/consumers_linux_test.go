@@ -21,8 +21,6 @@ import (
 	"github.com/warmlog/warmlog/schedule"
 )
 
-const killedSuffix = "-killed"
-
 var (
 	keyWindow = warmlog.Deduplication{Window: time.Hour, MaxBytes: 1 << 20}
 
@@ -196,12 +194,19 @@ func TestLagsShowTheCommitsOfReleases(t *testing.T) {
 
 func TestConsumersOfLastRelease(t *testing.T) {
 	t.Parallel()
-	for _, kind := range []string{"consumers", "consumers" + killedSuffix} {
+	closedAndKilled(t, "consumers", leaveConsumers, continueConsumers)
+}
+
+// closedAndKilled lets the last release leave both stores of a kind, and checks them.
+func closedAndKilled(
+	t *testing.T, kind string, leave func(*testing.T, release, string) string, check func(*testing.T, fixture),
+) {
+	for _, kind := range []string{kind, kind + killedSuffix} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
-			root := leaveConsumers(t, lastRelease, kind)
+			root := leave(t, lastRelease, kind)
 			saveIfRecording(t, root)
-			continueConsumers(t, fixtureIn(t, root))
+			check(t, fixtureIn(t, root))
 		})
 	}
 }

@@ -4,6 +4,9 @@
 //	work_linux_test.go            timers, leases, open transactions, users, and the values in etcd
 //	amended_linux_test.go         trims, and the large tables of a killed store
 //	consumers_linux_test.go       records of commits, results, batch keys and holders
+//	topics_linux_test.go          topics with limits, deletions and headers, also with an archive
+//	history_linux_test.go         a slave that has started over, and is a source
+//	voters_linux_test.go          the state of voters, and their upgrade one by one
 //	format1_test.go               the migration of format 1
 //	newer_test.go                 files of later releases
 //	adoption_test.go              which stores count as adopted

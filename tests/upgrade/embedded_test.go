@@ -13,11 +13,12 @@ import (
 )
 
 // embeddingReleases are the releases that embed can start, besides the working tree.
-var embeddingReleases = []release{release04, lastRelease}
+var embeddingReleases = []release{release04, release05, lastRelease}
 
 var embedderBuilds = map[release]func() (string, error){
 	today:       sync.OnceValues(today.buildEmbedder),
 	release04:   sync.OnceValues(release04.buildEmbedder),
+	release05:   sync.OnceValues(release05.buildEmbedder),
 	lastRelease: sync.OnceValues(lastRelease.buildEmbedder),
 }
 
@@ -31,21 +32,29 @@ func (r release) embed(t *testing.T, c nodeproc.Config) *nodeproc.Process {
 }
 
 func (r release) buildEmbedder() (path string, err error) {
-	const program, service = "tests/upgrade/testdata/nodeproc", "internal/testing/nodeproc"
-	source := moduleRoot
+	if !r.isBefore06() { // it has its own version of the package
+		return r.buildProgram("nodeproc")
+	}
+	const service = "internal/testing/nodeproc"
+	files := []string{service + "/service.go"}
+	if r != release04 {
+		files = append(files, service+"/commit.go", service+"/take.go")
+	}
+	return r.buildProgram("nodeproc", files...)
+}
+
+// buildProgram builds a program of testdata with the unpacked source of a release, and some files of the working tree.
+func (r release) buildProgram(name string, files ...string) (path string, err error) {
+	program, source := "tests/upgrade/testdata/"+name, moduleRoot
 	if r != today {
 		source = filepath.Join(toolsDir, "warmlog-"+string(r)+".source")
-		files := []string{program + "/main.go", service + "/service.go"}
-		if r != release04 {
-			files = append(files, service+"/commit.go", service+"/take.go")
-		}
-		for _, file := range files {
+		for _, file := range append(files, program+"/main.go") {
 			if err := copyFile(filepath.Join(source, file), filepath.Join(moduleRoot, file)); err != nil {
 				return "", err
 			}
 		}
 	}
-	path = filepath.Join(toolsDir, "nodeproc-"+string(r))
+	path = filepath.Join(toolsDir, name+"-"+string(r))
 	build := exec.Command("go", "-C", source, "build", "-trimpath", "-buildvcs=false", "-ldflags=-s", "-o", path,
 		"./"+program)
 	if out, err := build.CombinedOutput(); err != nil {

@@ -18,15 +18,19 @@ import (
 	embedded "github.com/warmlog/warmlog/node"
 )
 
-// That slave ends the connection for fetches if more than 16 requests are open.
-func TestNewGroupReadsManyQueuesFromASlaveOfTheLastRelease(t *testing.T) {
+// A slave of 0.5 ends the connection for fetches if more than 16 requests are open.
+func TestNewGroupReadsManyQueuesFromASlaveOfARelease(t *testing.T) {
 	t.Parallel()
+	eachOf(t, []release{release05, lastRelease}, readManyQueuesFrom)
+}
+
+func readManyQueuesFrom(t *testing.T, old release) {
 	const segment, queues, count = 64 << 10, 200, 4
 	o := embedded.Options{ClientAddress: "master"}
 	o.Replication.Listen, o.Store.SegmentSize = testport.Address(t), segment
 	c := embeddedConfig(t)
 	c.Listen, c.Master = testport.Address(t), o.Replication.Listen
-	slave := lastRelease.embed(t, c)
+	slave := old.embed(t, c)
 	master, err := embedded.Open(t.Context(), t.TempDir(), o)
 	storetest.Must(t, err)
 	defer master.Close()
@@ -74,12 +78,16 @@ func TestNewGroupReadsManyQueuesFromASlaveOfTheLastRelease(t *testing.T) {
 	}
 }
 
-func TestMasterOfTheLastReleaseFetchesFromASlave(t *testing.T) {
+func TestMasterOfAReleaseFetchesFromASlave(t *testing.T) {
 	t.Parallel()
+	eachOf(t, []release{release05, lastRelease}, fetchAtMasterOf)
+}
+
+func fetchAtMasterOf(t *testing.T, old release) {
 	c, s := embeddedConfig(t), embeddedConfig(t)
 	c.Listen, c.Acks, c.MaxBytes = testport.Address(t), 1, 128<<10
 	s.Listen, s.Master = testport.Address(t), c.Listen
-	master := lastRelease.embed(t, c)
+	master := old.embed(t, c)
 	master.AwaitLeading(today.embed(t, s))
 	for range 8 {
 		storetest.Must(t, master.Append(nodeproc.Message{Topic: "orders", Body: strings.Repeat("x", 40<<10)}))

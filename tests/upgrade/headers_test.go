@@ -11,19 +11,19 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-// The tool of the last release is a program that copies all properties of its input to a new message.
-func TestLastReleaseReadsAndCopiesMessagesWithHeaders(t *testing.T) {
+// The tool of release 0.5 is a program that copies all properties of its input to a new message.
+func TestRelease05ReadsAndCopiesMessagesWithHeaders(t *testing.T) {
 	t.Parallel()
-	tool := lastRelease.tool(t)
+	tool := release05.tool(t)
 	headers := []message.Header{{Name: "TAGS", Value: []byte{0, 1, 2, 0xff}}, {Name: " ä ", Value: []byte{}}, {}}
 	s := storetest.Create(t, t.TempDir(), warmlog.Options{RecordCRC: true})
 	_, err := s.Append(t.Context(), &message.Message{Topic: "orders", Body: []byte("one"), Headers: headers})
 	storetest.Must(t, err)
 	storetest.Must(t, s.Close())
 
-	lastRelease.run(t, "verify", s.Dir())
+	release05.run(t, "verify", s.Dir())
 	appending := exec.CommandContext(t.Context(), tool, "append", "--json", s.Dir())
-	appending.Stdin = bytes.NewReader(lastRelease.run(t, "cat", "--body", s.Dir()))
+	appending.Stdin = bytes.NewReader(release05.run(t, "cat", "--body", s.Dir()))
 	if out, err := appending.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

@@ -165,16 +165,16 @@ func upgradeElectingCluster(t *testing.T, old release) {
 	l.finish()
 }
 
-// The node of the last release has only one secret. It restarts once, at the beginning of the second round.
-func TestSecretChangesBesideTheLastRelease(t *testing.T) {
+// The node of release 0.5 has only one secret. It restarts once, at the beginning of the second round.
+func TestSecretChangesBesideRelease05(t *testing.T) {
 	t.Parallel()
-	for _, releases := range [][2]release{{lastRelease, today}, {today, lastRelease}} {
+	for _, releases := range [][2]release{{release05, today}, {today, release05}} {
 		t.Run("master of "+string(releases[0]), func(t *testing.T) { changeSecret(t, releases[0], releases[1]) })
 	}
 }
 
 func changeSecret(t *testing.T, ofMaster, ofSlave release) {
-	lastRelease.tool(t)
+	release05.tool(t)
 	next := filepath.Join(t.TempDir(), "secret")
 	storetest.Must(t, os.WriteFile(next, []byte("the next one for all brokers"), 0o600))
 	a, b := newMember(t, 0), newMember(t, 1)
@@ -190,7 +190,7 @@ func changeSecret(t *testing.T, ofMaster, ofSlave release) {
 	}
 	current.start(today, "--other-secret-file", next)
 	l.wantMaster(a)
-	old.start(lastRelease, "--secret-file", next)
+	old.start(release05, "--secret-file", next)
 	l.wantMaster(a)
 	current.start(today, "--secret-file", next)
 	l.wantMaster(a)

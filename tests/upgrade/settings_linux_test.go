@@ -65,7 +65,10 @@ func passSettings(t *testing.T, old release) {
 // A master deletes a topic and a group, and a slave of the other release follows. Then both lose that epoch.
 func TestDeletionsPassBetweenReleasesAndAreTakenBack(t *testing.T) {
 	t.Parallel()
-	pairs := map[string][2]release{"old slave": {today, lastRelease}, "old master": {lastRelease, today}}
+	pairs := map[string][2]release{
+		"slave of 0.5": {today, release05}, "master of 0.5": {release05, today},
+		"slave of the last release": {today, lastRelease}, "master of the last release": {lastRelease, today},
+	}
 	for name, pair := range pairs {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -24,11 +24,11 @@ func (c client) pushOut() {
 }
 
 // That slave supplies no single records on the connection for fetches, so the master asks it as a client.
-func TestMessageAtASlaveOfTheLastReleaseCanBeSentBack(t *testing.T) {
+func TestMessageAtASlaveOfRelease05CanBeSentBack(t *testing.T) {
 	t.Parallel()
 	master, slave := newMember(t, 0), newMember(t, 1)
 	master.start(today, "--retention-bytes", "1MiB", "--in-sync", "1")
-	slave.start(lastRelease, "--master-ha", master.ha())
+	slave.start(release05, "--master-ha", master.ha())
 	c := master.client()
 	id := field(c.retry(send("Orders", 0, "old", nil)), "msgId")
 	physical, err := strconv.ParseInt(id[len(id)-16:], 16, 64)

@@ -15,14 +15,14 @@ import (
 )
 
 // Such a slave names no limits and reports no queues, and skips a trim by offset.
-func TestSlaveOfTheLastReleaseIsASource(t *testing.T) {
+func TestSlaveOfRelease05IsASource(t *testing.T) {
 	t.Parallel()
 	const segment, count = 64 << 10, 800
 	ctx, o := t.Context(), embedded.Options{ClientAddress: "master"}
 	o.Replication.Listen, o.Store.SegmentSize = testport.Address(t), segment
 	c := embeddedConfig(t)
 	c.Listen, c.Master = testport.Address(t), o.Replication.Listen
-	slave := lastRelease.embed(t, c)
+	slave := release05.embed(t, c)
 	master, err := embedded.Open(ctx, t.TempDir(), o)
 	storetest.Must(t, err)
 	defer master.Close()
@@ -63,7 +63,7 @@ func TestSlaveOfTheLastReleaseIsASource(t *testing.T) {
 		t.Errorf("a reader gets %v", status)
 	}
 
-	slave = lastRelease.embed(t, c)
+	slave = release05.embed(t, c)
 	slaveHas(10)
 	waitfor.Equal(t, "the move", getmessage.OffsetTooSmall, func() getmessage.Status { return get(15) })
 	waitfor.Equal(t, "the message", getmessage.Found, func() getmessage.Status { return get(b.NextOffset) })

@@ -62,6 +62,16 @@ func fixtureIn(t *testing.T, root string) fixture {
 
 func (f fixture) dir() string { return string(f.Store) }
 
+// bucketDir is the directory of the store's archive, if it has one.
+func (f fixture) bucketDir() string { return filepath.Join(f.root, "archive") }
+
+func (f fixture) isOfKind(kind string) bool {
+	return strings.HasSuffix(strings.TrimSuffix(f.root, killedSuffix), "-"+kind)
+}
+
+// killedSuffix ends the kind of a store that was not closed.
+const killedSuffix = "-killed"
+
 // eachStore runs a test for each store whose name matches a pattern.
 func eachStore(t *testing.T, pattern string, test func(*testing.T, fixture)) {
 	for _, name := range fixtures.Releases(t, pattern) {
@@ -100,7 +110,11 @@ func wantMessages(t *testing.T, s *warmlog.Store, messages []stored) map[queue]i
 	}
 	for q, want := range byQueue {
 		var got []stored
-		for v, err := range s.Messages(t.Context(), q.topic, q.id, 0) {
+		from := int64(0)
+		if s.Stats().Archive != nil { // cat of a store omits the messages that only the archive has
+			from = want[0].QueueOffset
+		}
+		for v, err := range s.Messages(t.Context(), q.topic, q.id, from) {
 			storetest.Must(t, err)
 			got = append(got, stored{
 				q.topic, q.id, v.QueueOffset(), v.PhysicalOffset(), int64(v.Size()), v.StoreTimestamp(),
@@ -170,6 +184,9 @@ func TestReleasesReadWhatThisOneWrites(t *testing.T) {
 
 func readNewWrites(t *testing.T, old release) {
 	eachStore(t, "*-killed", func(t *testing.T, f fixture) {
+		if old.isBefore06() && (f.isOfKind("topics") || f.isOfKind("archive")) {
+			return // headers_test.go and archive_test.go show what such a release does with them
+		}
 		s := open(t, f.dir(), warmlog.Options{})
 		storetest.Append(t, s, "new", 0, 0, 10)
 		storetest.Must(t, s.Close())

@@ -22,12 +22,13 @@ const (
 	firstRelease release = "34fa308" // the first one whose clusters can be upgraded node by node
 	wire5Release release = "353cd65" // 0.3, the first one with version 5 of the replication protocol
 	release04    release = "51f4e1b" // the last one without records of commits, batch keys and holders
-	lastRelease  release = "5e1a8c7" // 0.5
+	release05    release = "5e1a8c7" // the last one without an archive, voters, headers and records of deletions
+	lastRelease  release = "c77eae7" // 0.6
 	today        release = "today"   // the working tree
 )
 
 // earlierReleases are those before the last one that can share a cluster and its stores with the working tree.
-var earlierReleases = []release{firstRelease, wire5Release, release04}
+var earlierReleases = []release{firstRelease, wire5Release, release04, release05}
 
 // eachRelease runs a test for the earlier releases and the last one.
 func eachRelease(t *testing.T, test func(*testing.T, release)) {
@@ -47,6 +48,9 @@ func eachOf(t *testing.T, releases []release, test func(*testing.T, release)) {
 func (r release) amendsTables() bool {
 	return r != wire1Release && r != firstRelease && r != wire5Release
 }
+
+// isBefore06 reports whether a release lacks what 0.6 has added to stores.
+func (r release) isBefore06() bool { return !r.amendsTables() || r == release04 || r == release05 }
 
 const moduleRoot = "../.."
 

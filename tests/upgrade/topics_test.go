@@ -13,14 +13,14 @@ import (
 )
 
 // That slave applies the trims of a limit, and deletes the record of the topic without a snapshot.
-func TestSlaveOfTheLastReleaseGetsTheTopicsAfterItsUpgrade(t *testing.T) {
+func TestSlaveOfRelease05GetsTheTopicsAfterItsUpgrade(t *testing.T) {
 	t.Parallel()
 	const count = 800
 	ctx, o := t.Context(), embedded.Options{ClientAddress: "master"}
 	o.Replication.Listen, o.Replication.Acks, o.Store.SegmentSize = testport.Address(t), 1, 64<<10
 	c := embeddedConfig(t)
 	c.Listen, c.Master = testport.Address(t), o.Replication.Listen
-	slave := lastRelease.embed(t, c)
+	slave := release05.embed(t, c)
 	master, err := embedded.Open(ctx, t.TempDir(), o)
 	storetest.Must(t, err)
 	defer master.Close()
