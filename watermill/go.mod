@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.3
-	github.com/warmlog/warmlog v0.0.0-20270101143653-321b75859ad3
+	github.com/warmlog/warmlog v0.0.0-20270101234206-c77eae762900
 	go.uber.org/goleak v1.3.0
 )
 
