@@ -63,7 +63,8 @@
 //
 // A slave with a new disk or a backup has forgotten whether its master was replaced. So a static master with
 // Options.Acks admits it only while that many other slaves follow, or all other nodes answer. If those are lost for
-// good, force [Node.Promote] at the master.
+// good, force [Node.Promote] at the master. A pair needs no force if the address of a new slave has replaced the only
+// one in Options.Replicas. The master then admits that slave, and logs a warning.
 //
 // A killed node may have acknowledged records that were only in the page cache, which keeps them while the file system
 // stays mounted. Only on Linux can the node find evidence that the file system was not mounted again. For tmpfs, and
@@ -130,6 +131,7 @@
 //     files were replaced by an older copy can have forgotten both. It can then acknowledge messages for a former
 //     master that is cut off from the new one. So can a slave with a new disk or a backup, but only if that master
 //     admits it while it waits for no slave, or within Options.DeadAfter of its last contact with the other nodes.
+//     The same holds for the new slave of a pair, if the node whose address it has replaced was promoted.
 //   - A promotion cannot ask a slave without Options.Listen, or one that it has never heard of. So list all nodes in
 //     Options.Replicas.
 //

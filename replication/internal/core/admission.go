@@ -30,7 +30,7 @@ func (j Joining) apply(c *Core) {
 // In static mode, a master that was replaced confirms no record because too many of its slaves have saved the later
 // term. A slave with a new disk or a backup has forgotten that term. So the master first makes sure that there is none:
 // either as many other slaves as a record needs still follow it, or all other nodes answer. The slave must not even
-// copy the log before, because it would then vouch for that log in a promotion.
+// copy the log before, because it would then vouch for that log in a promotion. partners.go has the one exception.
 func (c *Core) admitReset(r *Report) error {
 	hasLostState := r.Evidence == Doubtful && r.Acks == 0 && !r.Legacy // a welcome would have had the number
 	isKnown := slices.ContainsFunc(c.contacts, func(k contact) bool { return k.isOf(r.Member) })
@@ -46,6 +46,13 @@ func (c *Core) admitReset(r *Report) error {
 	k := c.silentBeside(r.Member)
 	c.lead.awaitsSilent = k != nil && witnesses < c.state.Policy.Acks
 	if !c.lead.awaitsSilent {
+		return nil
+	}
+	if c.replacesPartner(r.Member) {
+		c.lead.awaitsSilent = false
+		c.notice(slog.LevelWarn, "a new slave replaces one that does not answer: if that node was promoted, "+
+			"the group has two masters and can lose acknowledged messages; if it is lost for good, remove it",
+			slog.String("slave", r.Member.Name), slog.String("replaced", cmp.Or(k.name, k.address)))
 		return nil
 	}
 	return fmt.Errorf("it has a new or restored store, so it cannot tell whether %q has replaced this master: "+

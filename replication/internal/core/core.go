@@ -169,6 +169,7 @@ func (c *Core) start() {
 		c.notice(slog.LevelInfo, "this node was promoted: it is the master, although it is configured as a slave")
 	}
 	c.listContacts(nil)
+	c.notePartners()
 	if gap := c.knownGap(); c.isMaster() && gap != "" && c.isAlone() && !c.config.Force {
 		c.do(Refuse{Err: fmt.Errorf("%w: %s; set Options.Replicas to copy the rest, "+
 			"or AcceptLoss to give up the messages that only other nodes have", ErrIncomplete, gap)})
@@ -221,6 +222,7 @@ func (f Failed) apply(c *Core) {
 	if c.state.Name != c.config.Name || c.state.Address != c.config.Address { // the first save has failed
 		c.identify()
 	}
+	c.notePartners()
 	if c.resume == 0 { // else Stand itself has failed
 		c.stepDown(f.Err)
 		c.do(Stand{})

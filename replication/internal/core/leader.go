@@ -160,6 +160,7 @@ func (c *Core) advanceLeader() {
 	c.advanceReturns()
 	c.updateSlaves()
 	if !c.config.Elected {
+		c.dropFormerPartners()
 		c.announce()
 	}
 	if c.state.Policy.Restore > 0 {

@@ -35,6 +35,9 @@ type State struct {
 	// Names are those of the nodes at the configured addresses, by address. They tell whether two addresses that do not
 	// answer belong to one node.
 	Names map[string]string `json:"names,omitempty"`
+	// Partners are the addresses of the known nodes that are or were the only one in Config.Replicas: see partners.go.
+	// Release 0.6 drops them.
+	Partners []string `json:"partners,omitempty"`
 	// Term is the latest term that the node knows. It acknowledges nothing for earlier ones. Stood is the last one
 	// that it was granted, and Led the last one in which it has led.
 	Term  Term `json:"term,omitzero"`
