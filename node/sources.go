@@ -42,6 +42,13 @@ import (
 // Readers wait for a slave that is no source only until it has been disconnected for 5 s. After a start or a
 // promotion, the master gives such slaves the same time to connect.
 //
+// # A node without replication
+//
+// No source can connect to a master that has none of Listen, Master and Lease in [Options].Replication. So its readers
+// and its retention wait for no node. Readers get a report of the gap, and [Open] logs a warning with the unread
+// messages of each group that has offsets. [Status] and [Node.SourceLoss] still show the sources, which count again
+// when the node is opened with replication. An archive counts all the time.
+//
 // # Slaves whose older messages cannot be read
 //
 // The master skips the older messages of a slave at once, and logs a warning, if it has [Options].NoSlaveRead or if the

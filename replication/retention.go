@@ -53,7 +53,8 @@ func (m *master) latestSlaveBegin() (begin int64) {
 // Each node answers, because each may be the master when such a slave returns. A slave knows the answer from its
 // master. A node that follows none may be a master that restarts, or is about to be elected. Its log does not grow.
 func (n *Node) slowestExpectedSlave() int64 {
-	if n.ctx.Err() != nil {
+	isUnreplicated := n.o.Listen == "" && n.o.Master == nil && n.o.Lease == nil // no slave can return to it
+	if n.ctx.Err() != nil || isUnreplicated {
 		return math.MaxInt64
 	}
 	if link := n.following.Load(); link.placed.Load() && !link.gone.Load() && !n.leading.Load() {

@@ -138,7 +138,7 @@ func (n *Node) start(recovered int64) {
 	n.offsets.Attach(n.ctx, offsets.NewLog(n.store, n.replication), recovered)
 	n.router = router.New(router.Options{
 		Name: o.Replication.Name, ClientAddress: o.ClientAddress,
-		Zone: o.Zone, NoSlaveRead: o.NoSlaveRead, Rules: o.Rules, Brokers: o.Brokers,
+		Zone: o.Zone, NoSlaveRead: o.NoSlaveRead, Rules: o.Rules, Brokers: o.Brokers, IsUnreplicated: !o.hasOthers(),
 		Store: n.store, Replication: n.replication, Offsets: n.offsets, Logger: o.Logger,
 	})
 	if n.store.Role() == getmessage.Master {
@@ -147,6 +147,7 @@ func (n *Node) start(recovered int64) {
 	if o.HasCatalog {
 		n.catalog.Attach(n.ctx, n.store, n.replication, o.hasOthers())
 	}
+	n.router.WarnIgnoredSources(n.ctx)
 	n.router.AnnounceLeader()
 	n.shareOffsets()
 	close(n.started)

@@ -26,7 +26,7 @@ func (r *Router) LossOf(ctx context.Context, name string, lags []progress.Lag) (
 	}
 	var all []sources.Loss
 	for q := range r.parts.Queues.Each {
-		b, err := q.Beginning(ctx)
+		b, err := q.BeginningIfReplicated(ctx)
 		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return nil, err
 		}

@@ -58,6 +58,8 @@ type Options struct {
 	Rules         routing.Rules
 	// Brokers returns the nodes that a group reads from, for the fetches of a master. nil: any slave.
 	Brokers func(group string) routing.Group
+	// IsUnreplicated is set if the node has no option by which it can be connected with another one.
+	IsUnreplicated bool
 
 	Store       *warmlog.Store
 	Replication *replication.Node

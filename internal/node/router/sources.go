@@ -53,6 +53,7 @@ func (i *Info) description() sources.Description {
 func (g groupView) Present() sources.Present {
 	p := sources.Present{IsMaster: g.replication.IsMaster(), FormerNames: g.identity.FormerNames}
 	p.IsAlone, p.AwaitsUnknown = p.IsMaster && !g.usesKeepers(), g.awaitsSlaves()
+	p.IsUnreplicated = p.IsMaster && g.options.IsUnreplicated
 	nodes, master, now := g.replication.Others(nil), Info{}, time.Now()
 	if !p.IsMaster { // a master would describe itself, for each pull of older messages
 		master = g.Master()

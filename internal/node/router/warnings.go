@@ -1,6 +1,7 @@
 package router
 
 import (
+	"context"
 	"sync"
 	"time"
 
@@ -37,6 +38,32 @@ func (r *Router) WarnSkipped(p offsets.Position, from, to int64) {
 	r.options.Logger.Warn("a consumer skips messages that a slave may still have: "+
 		"reading from slaves is off, the routing lacks the rule able, or the slave runs an earlier release",
 		"group", p.Group, "topic", p.Topic, "queue", p.Queue, "from", from, "to", to, "slave", slave.ClientAddress)
+}
+
+// WarnIgnoredSources is called before the node has readers. If it runs without replication, it logs the number of
+// messages that only a source has, and how many of them each group has not consumed.
+func (r *Router) WarnIgnoredSources(ctx context.Context) {
+	if !r.options.IsUnreplicated || !r.replication.IsMaster() {
+		return
+	}
+	for _, source := range r.Sources() {
+		if source.Start >= r.parts.Log.Min() || source.Name == r.options.Name {
+			continue
+		}
+		losses, _ := r.LossOf(ctx, source.Name, nil) // readers get the error of a queue
+		messages, unread := int64(0), map[string]int64{}
+		for _, loss := range losses {
+			messages += loss.To - loss.From
+			for group, offset := range r.options.Offsets.Groups(loss.Topic, loss.QueueID) {
+				if offset < loss.To {
+					unread[group] += loss.To - max(offset, loss.From)
+				}
+			}
+		}
+		r.options.Logger.Warn("this node runs without replication, so readers skip the older messages of a source: "+
+			"turn replication on to read them, or give that node up with Node.GiveUpSource",
+			"node", source.Name, "onlyThere", messages, "unread", unread)
+	}
 }
 
 // WarnLeftOut is called when a loop of Consume has committed a batch without some results, which were duplicates.

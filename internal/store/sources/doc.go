@@ -3,7 +3,8 @@
 //
 // Each node deletes by its own limits, so the logs of a group begin at different offsets. A node whose limits keep much
 // more than those of another one is a source: see rule.go. A source counts whether it runs or not, until it has
-// deleted its messages or an operator gives it up. Any other node counts only while it runs.
+// deleted its messages or an operator gives it up. Any other node counts only while it runs. No node counts at a master
+// that runs without replication, because none could ever answer.
 //
 // The state is no record of the log. It describes disks, which no truncation changes, and an operator must be able to
 // change it while the group confirms nothing because its only slave is gone. So each node describes itself to the

@@ -35,12 +35,18 @@ func (t *Table) OlderIn(ctx context.Context, q consumequeue.Named) []Older {
 	if logMin == 0 {
 		return nil
 	}
-	return t.withArchive(ctx, q, t.olderNodes(q, logMin), logMin)
+	return t.withArchive(ctx, q, t.olderNodes(q, logMin, t.present()), logMin)
 }
 
-func (t *Table) olderNodes(q consumequeue.Named, logMin int64) (all []Older) {
-	p := t.present()
-	if p.IsAlone {
+// OlderIfReplicated is [Table.OlderIn] with the sources that a node ignores while it runs without replication.
+func (t *Table) OlderIfReplicated(ctx context.Context, q consumequeue.Named) []Older {
+	logMin, p := t.options.Log.Min(), t.present()
+	p.IsUnreplicated = false
+	return t.withArchive(ctx, q, t.olderNodes(q, logMin, p), logMin)
+}
+
+func (t *Table) olderNodes(q consumequeue.Named, logMin int64, p Present) (all []Older) {
+	if p.IsAlone || p.IsUnreplicated {
 		return nil
 	}
 	t.mu.Lock()

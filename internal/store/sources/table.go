@@ -34,6 +34,8 @@ type Present struct {
 	FormerNames []string // of this node's store
 	// IsAlone is set if this master may not use the messages of other nodes.
 	IsAlone bool
+	// IsUnreplicated is set if the options of this master let no node connect. It waits for none, but keeps the table.
+	IsUnreplicated bool
 	// AwaitsUnknown is set while a node that has not described itself may be about to connect.
 	AwaitsUnknown bool
 	Peers         []Peer
@@ -330,11 +332,14 @@ func (t *Table) Having(physical int64) (all []Older) {
 
 // countsLocked reports whether a node is a source whose messages the readers of this one can get.
 func (t *Table) countsLocked(e *entry, p *Present) bool {
-	return e.Standing == Source && e.Supplies && e.Name != t.self && !p.IsAlone
+	return e.Standing == Source && e.Supplies && e.Name != t.self && !p.IsAlone && !p.IsUnreplicated
 }
 
 // SlowestAbsent returns the lowest physical offset up to which an absent source has the log, or math.MaxInt64.
 func (t *Table) SlowestAbsent() int64 {
+	if t.present().IsUnreplicated {
+		return math.MaxInt64
+	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	end := int64(math.MaxInt64)

@@ -48,12 +48,23 @@ func (q Queue) Name() consumequeue.Named { return consumequeue.Named{Topic: q.To
 
 // Beginning returns where the queue begins in the group.
 func (q Queue) Beginning(ctx context.Context) (Beginning, error) {
+	return q.beginningAmong(ctx, q.all.options.Sources.OlderIn)
+}
+
+// BeginningIfReplicated is [Queue.Beginning] with the sources that a node ignores while it runs without replication.
+func (q Queue) BeginningIfReplicated(ctx context.Context) (Beginning, error) {
+	return q.beginningAmong(ctx, q.all.options.Sources.OlderIfReplicated)
+}
+
+func (q Queue) beginningAmong(
+	ctx context.Context, olderIn func(context.Context, consumequeue.Named) []sources.Older,
+) (Beginning, error) {
 	low, _, err := q.Bounds(ctx)
 	b := Beginning{First: low, Local: low, Shown: low, IsReported: true}
 	if err != nil || low == 0 {
 		return b, err
 	}
-	older := q.all.options.Sources.OlderIn(ctx, q.Name())
+	older := olderIn(ctx, q.Name())
 	if len(older) == 0 {
 		return b, nil
 	}
