@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"math"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -85,5 +86,60 @@ func TestFirstMasterMovesAGroupWithAnOffsetToTheEnd(t *testing.T) {
 		master.put(0, "old", 3)
 		master.commit(1)
 		master.isMovedTo(8, 3)
+	})
+}
+
+func TestPullBeyondTheEndGoesBackOnlyAfterAPossibleLoss(t *testing.T) {
+	type step func(master, slave *member) (nextMaster, nextSlave *member)
+	promote := func(master, slave *member) (_, _ *member) {
+		storetest.Must(slave.t, slave.Promote(slave.t.Context(), false))
+		return slave, master
+	}
+	stopMaster := func(master, slave *member) (_, _ *member) { master.close(); return master, slave }
+	stopSlave := func(master, slave *member) (_, _ *member) { slave.close(); return master, slave }
+	restart := func(master, slave *member) (_, _ *member) { master.close(); return master.open(), slave }
+	rejoin := func(master, slave *member) (_, _ *member) { slave.open().follows(master); return master, slave }
+	elect := func(master, slave *member) (_, _ *member) {
+		waitfor.True(slave.t, "the election", slave.Replication().IsMaster)
+		return slave, master
+	}
+	setAcks := func(master, slave *member) (_, _ *member) {
+		storetest.Must(master.t, master.SetAcks(master.t.Context(), 1))
+		return master, slave
+	}
+	const committed, end = 1, 3
+	type row struct {
+		settings []setting
+		steps    []step
+		want     int64
+	}
+	bubble.Each(t, map[string]row{
+		"planned promotion":         {nil, []step{promote}, end},
+		"… with acks":               {[]setting{synchronous}, []step{promote}, end},
+		"… and a restart":           {nil, []step{promote, restart}, end},
+		"restart without the slave": {nil, []step{stopSlave, restart}, end},
+		"another number of slaves":  {nil, []step{setAcks}, end},
+		"election":                  {[]setting{elected}, []step{stopMaster, elect}, end},
+		"fail-over":                 {nil, []step{stopMaster, promote}, committed},
+		"… and a lone restart":      {nil, []step{stopMaster, promote, restart}, committed},
+		"… and a planned promotion": {nil, []step{stopMaster, promote, rejoin, promote}, end},
+	}, func(t *testing.T, r row) {
+		master, slave := newPair(t, r.settings...)
+		if master.options.Replication.Lease == nil {
+			listEachOther(master, slave)
+		}
+		master.open()
+		slave.open().follows(master)
+		master.fill("old", end)
+		master.commit(committed)
+		for _, next := range r.steps {
+			time.Sleep(exchange)
+			master, slave = next(master, slave)
+		}
+		waitfor.Call(t, "the master", master.Ready)
+		master.isMovedTo(math.MaxInt64, committed) // the group has not continued in this epoch
+		master.pull(node.Committed)
+		master.isMovedTo(math.MaxInt64, r.want)
+		master.isMovedTo(end+2, r.want)
 	})
 }

@@ -117,8 +117,14 @@ const (
 //
 // A reset is reported to only one pull. If the answer to a pull is lost, make the next one at [Committed].
 //
-// A master moves a pull beyond the end of the queue to that end. If its log has had more than one epoch, it moves the
-// pull back to the offset of its group instead, because the consumer may have read on at a former master.
+// A master moves a pull beyond the end of the queue to that end. It moves the pull back to the offset of its group
+// instead if the consumer may have read messages that this log lacks. So use [Node.Reset] to skip messages reliably.
+// There are two such cases:
+//
+//   - The group has an offset from an earlier epoch, and has not yet continued from it in this one.
+//   - Messages may have been lost, as by a power cut, a forced election, or a promotion without the former master. An
+//     epoch that release 0.6 or an earlier one has begun counts as such, unless it is the first. This lasts until an
+//     election, or a promotion of a node with Replicas, in which all nodes answer.
 //
 // If a slave has deleted the next message of a consumer and has no master, it does not move the consumer, because the
 // master may still have that message. The consumer waits until a master returns, the slave is promoted, or the group is

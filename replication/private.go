@@ -16,6 +16,8 @@ func (privateNode) Wrap(n *Node) privateNode { return privateNode{n} }
 
 func (p privateNode) History() positions.History { return p.n.newestEpochs() }
 
+func (p privateNode) MayFollowLoss() bool { return p.n.state.get().Epochs.Last().MayFollowLoss() }
+
 func (p privateNode) Outdated(document string) error { return p.n.outdated(document) }
 
 func (p privateNode) Supplier(name string) remote.Supplier { return p.n.supplier(name) }

@@ -73,9 +73,10 @@ func (t *Table) Epochs() int64 {
 
 // Fallback returns where a consumer continues that pulls beyond the end of a master's queue. After a fail-over it may
 // have gone on reading at the former master, so the end would skip the messages since its last commit in this log. ok
-// is false if the log has had one epoch only, or the group has no offset.
+// is false if the epoch has begun without a loss, or the group has no offset. Earlier epochs need no look, because
+// [Table.Resume] moves a consumer that was last seen in one of them.
 func (t *Table) Fallback(p Position) (offset int64, ok bool) {
-	if !t.log.MayWrite() || t.log.History().Last().Number <= 1 {
+	if !t.log.MayWrite() || !t.log.MayFollowLoss() {
 		return 0, false
 	}
 	return t.Offset(p)

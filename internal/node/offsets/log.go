@@ -61,6 +61,8 @@ type Log interface {
 type replicated interface {
 	IsMaster() bool
 	History() positions.History
+	// MayFollowLoss reports whether consumers may have offsets of messages that the log lacks in its last epoch.
+	MayFollowLoss() bool
 	EpochEnd(epoch int64) (physical int64, ended bool)
 	AcceptedFrom() (physical int64)
 	Others([]replication.Other) []replication.Other
@@ -71,6 +73,8 @@ type replicated interface {
 type running struct{ *replication.Node }
 
 func (r running) History() positions.History { return private.Of(r.Node).History() }
+
+func (r running) MayFollowLoss() bool { return private.Of(r.Node).MayFollowLoss() }
 
 // NewLog returns the log of a store with its replication.
 func NewLog(store *warmlog.Store, r *replication.Node) Log {

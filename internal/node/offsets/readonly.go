@@ -48,6 +48,7 @@ func (readOnlyLog) EndBelow(string, int32, int64) (int64, bool) { return 0, fals
 type stopped positions.History
 
 func (stopped) IsMaster() bool                                     { return false }
+func (stopped) MayFollowLoss() bool                                { return true }
 func (stopped) AcceptedFrom() int64                                { return 0 }
 func (stopped) Others(all []replication.Other) []replication.Other { return all }
 func (stopped) Document(string) (replication.Document, bool)       { return replication.Document{}, false }

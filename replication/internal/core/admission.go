@@ -144,5 +144,6 @@ func (c *Core) renumber(forced bool) {
 	l := c.lead
 	c.stand()
 	c.lead, c.role = l, Leader
-	l.open, l.conflict, l.awaitsSilent, l.next = false, false, false, &Epoch{Forced: forced}
+	l.open, l.conflict, l.awaitsSilent = false, false, false
+	l.next = &Epoch{Forced: forced, Lossless: !forced && !c.state.Epochs.Last().MayFollowLoss()}
 }

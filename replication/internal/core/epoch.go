@@ -18,6 +18,9 @@ type Epoch struct {
 	Term int64 `json:"term,omitempty"`
 	// Forced is set if an operator has accepted the loss of the records that it replaces.
 	Forced bool `json:"forced,omitempty"`
+	// Lossless is set if no node can show consumers a record that this log lacks: see lossless.go.
+	// Release 0.6 drops it.
+	Lossless bool `json:"lossless,omitempty"`
 }
 
 // Is reports whether two values describe the same epoch.

@@ -68,9 +68,9 @@ func (c *Core) begin() {
 	}
 	lostNothing := a.grant == byConfiguration && !a.forced && !c.crashed && s.ownsLastEpoch() &&
 		(c.evidence != Doubtful || len(s.Epochs) == 0) && c.seen.Whole == c.seen.End
-	safe := c.safeEnd()
+	safe, epoch := c.safeEnd(), Epoch{Forced: a.forced, Lossless: c.isLossless(&n)}
 	c.attempt = nil
-	c.beginEpoch(next, safe, continues, a.forced)
+	c.beginEpoch(next, safe, continues, epoch)
 	c.do(Serve{Continues: lostNothing})
 }
 
@@ -92,13 +92,15 @@ func (c *Core) safeEnd() int64 {
 }
 
 // beginEpoch saves the epoch of a new leadership, with the number of slaves in p. If it confirms records, it shows
-// the log up to the physical offset safe until the slaves have the rest.
-func (c *Core) beginEpoch(p Policy, safe int64, continues, forced bool) {
+// the log up to the physical offset safe until the slaves have the rest. e has only the marks of the epoch.
+func (c *Core) beginEpoch(p Policy, safe int64, continues bool, e Epoch) {
 	s, end := &c.state, c.seen.Whole
 	if !continues {
-		number := max(s.Term.Number, c.highest+1)
-		s.Epochs = s.Epochs.begin(Epoch{Number: number, Start: end, ID: c.newID(), Term: s.Term.Number, Forced: forced})
+		e.Number, e.Start, e.ID, e.Term = max(s.Term.Number, c.highest+1), end, c.newID(), s.Term.Number
+		s.Epochs = s.Epochs.begin(e)
 		s.Own, s.Elected = s.Epochs.Last().ID, s.Elected || c.config.Elected
+	} else if !e.Lossless { // a power cut may have taken records that no slave had
+		s.Epochs = s.Epochs.withLoss()
 	}
 	s.Leader, s.Removals.Term = Member{}, s.Term.Number
 	s.Led, s.Confirmed, s.Acknowledged = s.Term, min(c.history().Confirmed, end), c.acknowledged()
@@ -115,7 +117,7 @@ func (c *Core) beginEpoch(p Policy, safe int64, continues, forced bool) {
 		c.do(Truncate{To: end})
 	}
 	c.role, c.lead.trial = Leader, trial{since: c.now}
-	c.lead.ignoresSilent = c.lead.ignoresSilent || forced
+	c.lead.ignoresSilent = c.lead.ignoresSilent || e.Forced
 	c.require()
 	for i := range c.contacts {
 		c.contacts[i].asked = c.now // they connect by themselves
@@ -138,7 +140,7 @@ func (c *Core) advanceLeader() {
 	l := c.lead
 	if next := l.next; next != nil {
 		l.next = nil
-		c.beginEpoch(c.takeAcks(), c.seen.Visible, false, next.Forced)
+		c.beginEpoch(c.takeAcks(), c.seen.Visible, false, *next)
 		c.do(Serve{})
 		return
 	}
