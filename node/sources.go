@@ -45,8 +45,8 @@ import (
 // # A node without replication
 //
 // No source can connect to a master that has none of Listen, Master and Lease in [Options].Replication. So its readers
-// and its retention wait for no node. Readers get a report of the gap, and [Open] logs a warning with the unread
-// messages of each group that has offsets. [Status] and [Node.SourceLoss] still show the sources, which count again
+// and its retention wait for no node. Readers get a report of the gap. A warning of [Open], and [Node.SourceLoss],
+// count the unread messages of each group, except for work queues. [Status] still lists the sources, which count again
 // when the node is opened with replication. An archive counts all the time.
 //
 // # Slaves whose older messages cannot be read

@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
+	workqueue "github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -39,12 +41,12 @@ func TestUnreplicatedNodeSkipsAndReportsTheMessagesOfASource(t *testing.T) {
 		r.master.options.Logger = slog.New(slog.NewTextHandler(logs, nil))
 		lone, unread := r.master.restartUnreplicated(), r.first-100
 
-		if p := lone.pull(node.Committed); !p.Moved || p.NextOffset != r.first || p.Lost != unread {
-			t.Errorf("the group gets %+v, want a loss of %d messages", p, unread)
-		}
 		want := []node.QueueLoss{{Topic: topic, To: r.first, Unread: map[string]int64{group: unread}}}
 		if losses, err := lone.SourceLoss(t.Context(), "b"); err != nil || !reflect.DeepEqual(losses, want) {
 			t.Errorf("the loss is %+v, want %+v; error: %v", losses, want, err)
+		}
+		if p := lone.pull(node.Committed); !p.Moved || p.NextOffset != r.first || p.Lost != unread {
+			t.Errorf("the group gets %+v, want a loss of %d messages", p, unread)
 		}
 		p := lone.tryPull(t.Context(), node.PullRequest{Topic: topic, Group: "new", Offset: node.Committed})
 		if len(p.offsets) == 0 || p.offsets[0] != r.first {
@@ -114,5 +116,21 @@ func TestUnreplicatedNodeReadsItsArchive(t *testing.T) {
 		p.restartSlave(withoutLimits)
 		p.settle().slave.close()
 		storetest.Must(t, storetest.Check(&p.master.restartUnreplicated().getOnce(0).Records()[0], topic, 0, 0))
+	})
+}
+
+func TestUnreplicatedNodeTellsAWorkerWhatItHasLost(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		master, slave, first := openHistory(t, 1)
+		_, workers := master.openWorkers()
+		storetest.Must(t, workers.Seek(t.Context(), topic, 0, 1))
+		slave.close()
+		_, workers = master.restartUnreplicated().openWorkers()
+		var batch workqueue.Batch
+		defer batch.Release()
+		waitfor.Call(t, "a message", func(ctx context.Context) error { return workers.Pull(ctx, 1, &batch) })
+		if batch.Lost != first-1 {
+			t.Errorf("the worker has lost %d messages, want %d", batch.Lost, first-1)
+		}
 	})
 }

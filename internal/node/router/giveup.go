@@ -38,7 +38,13 @@ func (r *Router) LossOf(ctx context.Context, name string, lags []progress.Lag) (
 				loss.To = min(loss.To, o.First)
 			}
 		}
-		for _, lag := range byQueue[q.Name()] {
+		groups := byQueue[q.Name()]
+		if r.options.IsUnreplicated { // its lags omit the messages of sources
+			for group, offset := range r.options.Offsets.Groups(q.Topic(), q.ID()) {
+				groups = append(groups, progress.Lag{Group: group, Offset: offset})
+			}
+		}
+		for _, lag := range groups {
 			if unread := loss.To - max(lag.Offset, loss.From); unread > 0 {
 				loss.Unread[lag.Group] = max(loss.Unread[lag.Group], unread)
 			}

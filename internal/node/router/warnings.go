@@ -54,10 +54,8 @@ func (r *Router) WarnIgnoredSources(ctx context.Context) {
 		messages, unread := int64(0), map[string]int64{}
 		for _, loss := range losses {
 			messages += loss.To - loss.From
-			for group, offset := range r.options.Offsets.Groups(loss.Topic, loss.QueueID) {
-				if offset < loss.To {
-					unread[group] += loss.To - max(offset, loss.From)
-				}
+			for group, count := range loss.Unread {
+				unread[group] += count
 			}
 		}
 		r.options.Logger.Warn("this node runs without replication, so readers skip the older messages of a source: "+
