@@ -140,6 +140,9 @@ func drillPlannedChange(r *run, _, slave *machine) {
 			r.await(r.running, goal{name: "leads", check: r.follows})
 		}
 	})
+	if !r.hasLease() { // an election need not wait for all nodes, so an earlier loss can still count
+		_ = slave.command("a pull beyond the end", r.topics[0].seekToEnd)
+	}
 }
 
 // drillLostMaster kills the master or lets it hang. The others must go on without it, even if one of them is killed at

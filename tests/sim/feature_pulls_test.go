@@ -5,6 +5,8 @@ package sim_test
 import (
 	"context"
 	"errors"
+	"fmt"
+	"math"
 	"time"
 
 	"github.com/warmlog/warmlog"
@@ -34,6 +36,25 @@ func sendByTable(t *topic) {
 	if err == nil {
 		t.acknowledge(id, result)
 	}
+}
+
+// seekToEnd lets a new group pull beyond the end, after a planned promotion. It must not go back to its offset.
+func (t *topic) seekToEnd(ctx context.Context, p *process) error {
+	b, err := t.boundsAt(p.Store(), 0)
+	if err != nil || b.end == 0 {
+		return err
+	}
+	req := node.PullRequest{Topic: t.name, Group: fmt.Sprint("seeker-", p.epoch()), Offset: math.MaxInt64}
+	if err := p.Commit(t.name, req.Group, 0, b.end-1); err != nil {
+		return err
+	}
+	var batch getmessage.Batch
+	defer batch.Release()
+	result, err := p.Pull(ctx, req, &batch)
+	if err == nil && result.NextOffset < b.end {
+		t.fail("seeks-end", "%s moves a pull beyond the end %d to %d", p.name, b.end, result.NextOffset)
+	}
+	return errors.Join(err, p.DeleteGroup(req.Group))
 }
 
 // pullers adds a group with a consumer for each queue, which takes the steps in the comment of package node.

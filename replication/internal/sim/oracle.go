@@ -18,6 +18,8 @@ const (
 	Kept Rule = "confirmed records are kept"
 	// Shown: with Acks, the same holds for each record that a reader has seen.
 	Shown Rule = "records that readers have seen are kept"
+	// Lossless: when the latest master begins an epoch with that mark, no node shows a record that it lacks.
+	Lossless Rule = "a lossless epoch has all records that readers can see"
 	// Acks: a record is confirmed by the number of slaves of the group, which only the operator lowers.
 	Acks Rule = "the number of acks belongs to the group"
 	// Restored: without faults, a temporary lowering ends.
@@ -346,6 +348,7 @@ func (w *world) noteEpoch(p *process) {
 		w.excuse(func(c confirmation) bool { return !p.has(c.at, c.id) && w.hasExpired(&c) })
 	}
 	w.checkComplete(p.node)
+	w.checkLossless(p)
 	w.checkAcks(p)
 	w.checkSuccession(p)
 	w.reach(lateLog, p.min > 0)

@@ -32,3 +32,19 @@ func (w *world) noteRead(p *process, at int64) {
 	}
 	w.oracle.confirmed = append(w.oracle.confirmed, c)
 }
+
+// checkLossless fails if a node begins an epoch with that mark, although a reader can get a record that it lacks.
+func (w *world) checkLossless(p *process) {
+	if o := &w.oracle; !p.state.Epochs.Last().Lossless || o.mayNeedForce() || o.latest.After(p.state.Term) {
+		return
+	}
+	for _, n := range w.nodes {
+		other := n.process
+		if other == nil || other.visible <= other.min {
+			continue
+		}
+		if last := other.visible - 1; !p.has(last, other.log[last].id) {
+			w.fail(Lossless, "%s shows the record at %d, which %s lacks", n.name, last, p.name)
+		}
+	}
+}
