@@ -88,6 +88,8 @@ type Appender struct {
 	watermark watermark
 	group     groupCommit
 	prepared  preallocator
+
+	isOfStore bool // exempts it from the checks in end.go
 }
 
 // signals implements wake.Appender.
@@ -130,15 +132,34 @@ type Record struct {
 // End returns the physical offset after the record.
 func (r *Record) End() int64 { return r.Offset + int64(len(r.Data)) }
 
-// OpenAppender opens a log for appends after a physical offset. Its last segment must have only zeros there. The log
-// is durable up to another offset, and its newest record was stored at newest, in ms since 1970.
+// OpenAppender opens a log for appends after a physical offset. The log is durable up to another offset, and its newest
+// record was stored at newest, in ms since 1970.
+//
+// An empty log ends at 0. A [Scanner] finds the end of any other, as in the example of the package; [Log.Max] does not
+// know it after [Open]. OpenAppender reads the last segment, and returns [ErrDiscontinuous] if appends would leave a
+// gap or overwrite valid records. They may overwrite a torn write and an incomplete batch. To remove other records,
+// open the log at its end and call [Appender.Truncate].
+//
+// A Log has one open appender at a time. The directory is not locked, so the caller must keep other writers away.
 func (l *Log) OpenAppender(end, durable, newest int64, o AppendOptions) (_ *Appender, err error) {
 	l.size.CompareAndSwap(0, defaultSegmentSize)
 	if !validSize(l.SegmentSize()) {
 		return nil, fmt.Errorf("segments of %d bytes: %w", l.SegmentSize(), layout.ErrFileSize)
 	}
-	o.corrupt = cmp.Or(o.corrupt, new(corrupt.List))
-	a := &Appender{log: l, o: o}
+	a := &Appender{log: l, o: o, isOfStore: o.corrupt != nil}
+	a.o.corrupt = cmp.Or(o.corrupt, new(corrupt.List))
+	defer func() {
+		if err != nil {
+			l.appender.CompareAndSwap(a, nil)
+			err = errors.Join(err, a.closeDirty())
+		}
+	}()
+	if !a.isOfStore {
+		if err := l.claimEnd(a, end); err != nil {
+			return nil, err
+		}
+		durable = min(durable, end) // Commit would not sync the next records
+	}
 	a.mu.time = newest
 	a.prepared.bySystemCall = !mayStoreMapped(l.dir)
 	whole, err := l.BatchStart(end)
@@ -151,11 +172,6 @@ func (l *Log) OpenAppender(end, durable, newest int64, o AppendOptions) (_ *Appe
 	l.durable.Store(&a.group.durable)
 	a.watermark.limit.Store(math.MaxInt64)
 	a.group.round = newRound()
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, a.closeDirty())
-		}
-	}()
 	for _, s := range l.Segments() {
 		if s.End() > durable && s.End() <= end { // full, but not synced
 			f, err := os.OpenFile(s.Path(), os.O_RDWR, 0)

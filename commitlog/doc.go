@@ -48,7 +48,7 @@
 // # Files
 //
 // batch.go decides where the last whole batch ends. zeros.go writes the zeros ahead of a Flushed log, and decides when
-// they are worth their cost.
+// they are worth their cost. end.go refuses an end at which appends would destroy records.
 //
 // # Concurrency
 //

@@ -2,6 +2,7 @@ package commitlog_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"os"
@@ -11,47 +12,53 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-// Append two records to a new log, make them durable, and read them back.
+// Append a record to a new log and make it durable. Then reopen the log, read it, and continue it.
 func Example() {
+	check := func(err error) {
+		if err != nil {
+			log.Fatal(err)
+		}
+	}
 	dir, err := os.MkdirTemp("", "commitlog-")
-	if err != nil {
-		log.Fatal(err)
-	}
+	check(err)
 	defer os.RemoveAll(dir)
-	l, err := commitlog.Open(dir, commitlog.Options{SegmentSize: 1 << 20})
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer l.Close()
-	a, err := l.OpenAppender(0, 0, 0, commitlog.AppendOptions{}) // an empty log ends at 0
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer a.Close()
 
-	queue := int64(0) // next offset of the queue
-	var records []commitlog.Record
-	for _, body := range []string{"paid", "shipped"} {
+	run := func(body string) {
+		l, err := commitlog.Open(dir, commitlog.Options{SegmentSize: 1 << 20})
+		check(err)
+		defer l.Close()
+
+		// No file says where the log ends. A scan stops there, at zeros or at a torn write.
+		var next, newest int64 // the next offset of the queue, and the last store time
+		s := l.Scan(l.Min(), l.Limit(), true)
+		defer s.Close()
+		for s.Next() {
+			v := s.View()
+			fmt.Printf("found %d: %s\n", v.QueueOffset(), v.Body())
+			next, newest = v.QueueOffset()+1, v.StoreTimestamp()
+		}
+		if !errors.Is(s.Err(), message.ErrCorrupt) {
+			check(s.Err())
+		}
+		end := s.Offset()
+		l.SetMax(end)
+
+		// This fails if the scan has stopped at corruption before further records. The last run may have been killed
+		// before its sync, so nothing counts as durable.
+		a, err := l.OpenAppender(end, l.Min(), newest, commitlog.AppendOptions{})
+		check(err)
+		defer a.Close()
+
 		m := message.Message{Topic: "orders", Body: []byte(body)}
-		records = append(records, commitlog.Record{Data: message.AppendRecord(nil, &m, m.BornHost, false), Queue: &queue})
+		records := []commitlog.Record{{Data: message.AppendRecord(nil, &m, m.BornHost, false), Queue: &next}}
+		check(a.Append(records, time.Now().UnixMilli()))
+		check(a.Commit(context.Background(), records[0].End()))
+		fmt.Printf("appended %d: %s\n", records[0].QueueOffset, body)
 	}
-	if err := a.Append(records, time.Now().UnixMilli()); err != nil {
-		log.Fatal(err)
-	}
-	if err := a.Commit(context.Background(), records[1].End()); err != nil {
-		log.Fatal(err)
-	}
-
-	s := l.Scan(l.Min(), l.Max(), true)
-	defer s.Close()
-	for s.Next() {
-		v := s.View()
-		fmt.Printf("%s %d: %s\n", v.Topic(), v.QueueOffset(), v.Body())
-	}
-	if s.Err() != nil {
-		log.Fatal(s.Err())
-	}
+	run("paid")
+	run("shipped")
 	// Output:
-	// orders 0: paid
-	// orders 1: shipped
+	// appended 0: paid
+	// found 0: paid
+	// appended 1: shipped
 }

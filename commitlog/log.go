@@ -65,6 +65,8 @@ type Log struct {
 	mu       sync.Mutex
 	unlinked []*mapfile.File // deleted segments that readers may still hold; guarded by mu
 	replaced int64           // see Replaced; guarded by mu
+
+	appender atomic.Pointer[Appender] // the last one that claimEnd has accepted
 }
 
 // cacheLine is the size of a cache line in bytes, on the processors with the largest ones.

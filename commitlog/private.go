@@ -18,7 +18,7 @@ func (privateAppendOptions) Wrap(o *AppendOptions) privateAppendOptions {
 }
 
 // SetStoreParts makes the appender share the disk space that a store has reserved, and accept the invalid bytes that
-// are in its list of corrupt ranges.
+// are in its list of corrupt ranges. The appender then trusts the ends that it is given: see end.go.
 func (p privateAppendOptions) SetStoreParts(r *reserve.Reserve, c *corrupt.List) {
 	p.o.reserve, p.o.corrupt = r, c
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-// ErrDiscontinuous is returned for bytes that do not continue the log at its end.
+// ErrDiscontinuous is returned for bytes that do not continue the log at its end, and for a wrong end.
 var ErrDiscontinuous = errors.New("the bytes do not continue the log")
 
 // Ends are the offsets that replication compares, as physical offsets. None of them is above Written.
@@ -318,13 +318,17 @@ func raise(n *atomic.Int64, to int64) {
 }
 
 // Truncate ends the log at a physical offset at which a record or blank ends. Nothing may be appended at the same time.
-// If the offset lies within a batch, the high watermark falls to the beginning of that.
+// If the offset lies within a batch, the high watermark falls to the beginning of that. For an offset within a record
+// or beyond the end, Truncate returns [ErrDiscontinuous] and changes nothing.
 //
 // The caller changes the files in a callback, during which nothing is written: it deletes the segments above the offset,
 // replaces the one that contains it by a file without the bytes above, and calls [Log.Reopen] and [Log.Drop]. Mapped
-// bytes of the old files stay valid. After an error the log takes no more appends.
+// bytes of the old files stay valid. After a later error the log takes no more appends.
 func (a *Appender) Truncate(ctx context.Context, off int64, files func() error) error {
 	if err := a.Commit(ctx, a.End()); err != nil { // calls of Commit for the truncated records must return
+		return err
+	}
+	if err := a.checkTruncation(off); err != nil {
 		return err
 	}
 	for leader := false; !leader; { // keep others from leading a round

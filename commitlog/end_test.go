@@ -1,0 +1,126 @@
+package commitlog_test
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
+)
+
+// reopenAt closes the log, and opens it for appends at a physical offset.
+func (l *testLog) reopenAt(end, durable int64) (err error) {
+	l.close()
+	l.Log, err = commitlog.Open(l.dir, commitlog.Options{})
+	must(l.t, err)
+	a, err := l.OpenAppender(end, durable, 0, commitlog.AppendOptions{Flushed: l.flushed})
+	if err == nil {
+		l.a = a
+	}
+	return err
+}
+
+// spoil changes bytes in the body of a record.
+func (l *testLog) spoil(t *testing.T, r record) {
+	storetest.WriteAt(t, l.Segment(r.offset).Path(), r.offset%segmentSize+200, make([]byte, 50))
+}
+
+func TestAppenderRefusesAWrongEnd(t *testing.T) {
+	modes(t, func(t *testing.T, flushed bool) {
+		l := newLog(t, flushed)
+		l.fill(4)
+		l.removeFirst()
+		end, last := l.a.End(), l.records[len(l.records)-1]
+		for _, wrong := range []int64{
+			-segmentSize, 0, l.Min(), l.records[1].offset, 3 * segmentSize, last.offset, last.offset + 1, end - 1,
+			end + 1, end + 500, l.Limit(), l.Limit() + segmentSize,
+		} {
+			err := l.reopenAt(wrong, wrong)
+			if !errors.Is(err, commitlog.ErrDiscontinuous) || !strings.Contains(err.Error(), "Scanner.Offset") {
+				t.Fatalf("at %d of %d: %v", wrong, end, err)
+			}
+		}
+		must(t, l.reopenAt(end, end))
+		l.fill(4)
+		l.check()
+	})
+}
+
+func TestAppenderKeepsRecordsAfterCorruption(t *testing.T) {
+	l := newLog(t, false)
+	l.append(500, 500, 500)
+	corrupt, end := l.records[1], l.a.End()
+	l.spoil(t, corrupt)
+	if err := l.reopenAt(corrupt.offset, 0); !errors.Is(err, commitlog.ErrDiscontinuous) {
+		t.Fatal(err)
+	}
+	must(t, l.reopenAt(end, 0)) // the way that the error names
+	l.truncate(corrupt.offset)
+	must(t, l.reopenAt(corrupt.offset, 0))
+	l.append(100)
+	l.check()
+}
+
+func TestAppenderContinuesBeforeOrAfterATornBatch(t *testing.T) {
+	l := newLog(t, false)
+	l.append(500)
+	batch := []commitlog.Record{{Data: encode(500), Continues: true}, {Data: encode(500)}}
+	must(t, l.a.Append(batch, 1))
+	l.spoil(t, record{offset: batch[1].Offset})
+	for _, end := range []int64{batch[1].End(), batch[1].Offset, batch[0].Offset} {
+		must(t, l.reopenAt(end, 0))
+	}
+	l.append(100)
+	must(t, l.reopenAt(l.a.End(), 0))
+	l.append(100)
+	l.check()
+}
+
+func TestDurableOffsetAboveTheEndSkipsNoSync(t *testing.T) {
+	l := newLog(t, true)
+	l.append(100)
+	must(t, l.reopenAt(l.a.End(), l.Limit()))
+	l.append(100)
+	l.check()
+}
+
+func TestLogRefusesASecondAppender(t *testing.T) {
+	l := newLog(t, false)
+	_, err := l.OpenAppender(0, 0, 0, commitlog.AppendOptions{})
+	if err == nil {
+		t.Fatal("the log has two appenders")
+	}
+	must(t, l.a.Close())
+	l.a, err = l.OpenAppender(0, 0, 0, commitlog.AppendOptions{})
+	must(t, err)
+}
+
+func TestSegmentInUseStaysAfterAKill(t *testing.T) {
+	l := newLog(t, false)
+	l.append(100)
+	l.close()
+	must(t, os.WriteFile(filepath.Join(l.dir, layout.FileName(segmentSize)), make([]byte, segmentSize), 0o644))
+	must(t, l.reopenAt(l.a.End(), 0))
+	if l.removeFirst() > 0 {
+		t.Fatal("the segment in use is deleted")
+	}
+	l.fill(3)
+	l.check()
+}
+
+func TestTruncateRefusesAnOffsetAtWhichNoRecordEnds(t *testing.T) {
+	l := newLog(t, false)
+	l.fill(2)
+	for _, off := range []int64{-1, 1, l.a.End() - 1, l.a.End() + 1, l.Limit()} {
+		err := l.a.Truncate(t.Context(), off, func() error { return l.truncateFiles(off) })
+		if !errors.Is(err, commitlog.ErrDiscontinuous) {
+			t.Fatalf("at %d: %v", off, err)
+		}
+	}
+	l.append(100)
+	l.check()
+}
