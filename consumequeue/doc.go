@@ -29,6 +29,7 @@
 //
 // A reader repairs only the entries that it needs. mend.go checks and repairs all files of a queue for Open, and
 // resize.go gives a queue files of another size. The store chooses that size, in its open_sizes.go.
+// guard.go keeps wrong options from destroying the entries of a reopened queue.
 //
 // # Concurrency
 //

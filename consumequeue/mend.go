@@ -26,6 +26,9 @@ const (
 // It reads all entries only of the files that were changed at or after a time, such as that of the last checkpoint.
 // Mend stops after reading about budget bytes, and returns the rest of them. Nothing may be appended during the call.
 func (q *Queue) Mend(ctx context.Context, since time.Time, budget int64) (left int64, err error) {
+	if err := q.checkWritable(); err != nil {
+		return budget, err
+	}
 	m := mender{q: q, ctx: ctx, budget: budget - seekCost}
 	if err := m.mendNames(); err != nil {
 		return m.budget, err

@@ -34,13 +34,14 @@ func NewFileCache(limit int) *FileCache { return mapfile.NewCache(limit) }
 // Options are common to the queues of a store.
 type Options struct {
 	Dir      string // of all queues
-	FileSize int64  // bytes, a multiple of EntrySize
+	FileSize int64  // bytes, a multiple of EntrySize; for existing files see [FindFileSize]
 	Files    *FileCache
 	Log      Log
 	// ReadOnly is set if the queues must not write files. Another process may write them.
 	ReadOnly bool
 	// Recovered is the physical offset from which on the log is dispatched again when the store opens. Entries of
-	// the files with a record above it are ignored.
+	// the files with a record above it are ignored. To continue existing files without that, set it to the end of the
+	// log.
 	Recovered int64
 	// Dirty is called when a queue has something to flush for the first time since its last flush. It must not block.
 	// It may be nil.
@@ -49,7 +50,11 @@ type Options struct {
 	// wait for such functions.
 	Background func(q *Queue, run func(context.Context)) bool
 
-	turns rebuildTurns
+	//lint:ignore U1000 package private uses it
+	optionsAccess
+
+	isOfStore bool
+	turns     rebuildTurns
 }
 
 // Queue is one queue of a topic.
@@ -64,7 +69,9 @@ type Queue struct {
 	history
 	exists   atomic.Bool
 	numbered atomic.Bool // see Next
-	_        [24]byte
+	// These are set once checkFileSize and checkEnd have passed, or the caller has removed what they protect.
+	sizeChecked, endChecked atomic.Bool
+	_                       [16]byte
 
 	// state is nil before the first use.
 	state atomic.Pointer[state]
@@ -415,6 +422,7 @@ func (q *Queue) Skip(to int64) {
 func (q *Queue) Begin(off int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	q.endChecked.Store(true)
 	next := state{min: off, max: off, logMin: q.o.Log.Min()}
 	if st := q.state.Load(); st != nil {
 		next.generation = st.generation + 1
@@ -433,6 +441,7 @@ func (q *Queue) Rewind(to int64) {
 		st.tail = st.tail[:n:n] // readers of the last state still use the rest
 		st.min, st.max, st.firstAt = min(st.min, to), to, 0
 		st.generation++
+		q.endChecked.Store(true)
 		q.stale = true
 	})
 }
@@ -453,7 +462,7 @@ func (q *Queue) Truncate(pos int64) (bool, error) {
 }
 
 // Trim makes the next [Queue.Flush] remove entries after the end of the queue from the files: another engine wrote them,
-// or the log is shorter now.
+// or the log is shorter now. Entries that continue the queue with messages of the log stay.
 func (q *Queue) Trim() error {
 	firsts, _, err := q.files.list()
 	if err != nil || len(firsts) == 0 {
@@ -473,6 +482,7 @@ func (q *Queue) Trim() error {
 // hold stay valid.
 func (q *Queue) Clear() {
 	q.Begin(0)
+	q.sizeChecked.Store(true)
 	q.exists.Store(false)
 	if q.o.ReadOnly {
 		q.files.close(math.MaxInt64)
@@ -487,6 +497,9 @@ func (q *Queue) Clear() {
 // Flush writes the entries of records below a physical offset to the files, without a sync. The records must be on disk.
 // Flush appends the paths to be synced to dirty, and reports whether entries are left in memory. After an error all of
 // them are.
+//
+// Flush refuses to overwrite the entry of a message that the log still has, unless a call such as [Queue.Rewind] has
+// removed it. That happens if Options.Recovered or [Queue.SetBounds] has made the queue end too early.
 func (q *Queue) Flush(below int64, dirty []string) (_ []string, left bool, err error) {
 	q.fileMu.Lock()
 	defer q.fileMu.Unlock()
@@ -499,7 +512,11 @@ func (q *Queue) Flush(below int64, dirty []string) (_ []string, left bool, err e
 	q.deleted, q.stale = false, false
 	q.mu.Unlock()
 
-	if deleted {
+	isBehind := false
+	if err = q.checkWritable(); err == nil && !deleted {
+		isBehind, err = q.checkEnd(st)
+	}
+	if err == nil && deleted {
 		q.files.close(math.MaxInt64)
 		if err = os.RemoveAll(q.files.dir); err == nil {
 			deleted, q.expired = false, 0
@@ -514,7 +531,7 @@ func (q *Queue) Flush(below int64, dirty []string) (_ []string, left bool, err e
 		dirty, err = q.files.write(st.flushed(), st.tail[:n], st.min, dirty)
 	}
 	written := st.flushed() + int64(n/EntrySize)
-	if err == nil && stale {
+	if err == nil && stale && !isBehind {
 		dirty, err = q.files.clear(written, dirty)
 	}
 
@@ -523,6 +540,9 @@ func (q *Queue) Flush(below int64, dirty []string) (_ []string, left bool, err e
 	if err != nil { // the files may have some of the entries
 		q.deleted, q.stale = q.deleted || deleted, true
 		return dirty, true, err
+	}
+	if stale && isBehind { // a later flush clears what follows those messages
+		q.stale = true
 	}
 	next := *q.state.Load()
 	if next.generation != st.generation { // entries were removed while they were written
@@ -540,6 +560,9 @@ func (q *Queue) Flush(below int64, dirty []string) (_ []string, left bool, err e
 // Expire removes the files whose messages are no longer in the log, and returns their size. The last file stays, so that
 // a RocketMQ broker continues the numbering.
 func (q *Queue) Expire() (freed int64, err error) {
+	if err := q.checkWritable(); err != nil {
+		return 0, err
+	}
 	st, err := q.current()
 	if err != nil {
 		return 0, err

@@ -50,6 +50,9 @@ func (q *Queue) Rebuild(ctx context.Context, off int64, wait bool) error {
 	}
 	q.rebuildMu.Lock()
 	defer q.rebuildMu.Unlock()
+	if err := q.checkFileSize(); err != nil {
+		return err
+	}
 	q.files.reopen(off) // the file may have changed since it was read
 	s, err := q.sectionAround(off, wait)
 	if err != nil || s == nil {

@@ -24,6 +24,9 @@ const (
 
 // load finds the bounds of the queue from its files. It reads the log if these are not complete.
 func (q *Queue) load(known age) (*state, error) {
+	if err := q.checkFileSize(); err != nil {
+		return nil, err
+	}
 	firsts, corrupt, err := q.files.list()
 	if err != nil {
 		return nil, err

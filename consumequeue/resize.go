@@ -8,6 +8,9 @@ import "math"
 // Nothing else may use the queue during the call. The caller changes Options.FileSize for the queues that follow.
 func (q *Queue) Resize(fileSize int64) {
 	if st := q.state.Load(); st != nil && st.max > 0 {
+		if q.checkFileSize() != nil {
+			return // the entries cannot be read, which Flush reports
+		}
 		r, end := q.reader(st), q.o.Log.Dispatched()
 		var entries []byte
 		for off := st.min; off < st.flushed(); off++ {
@@ -23,6 +26,8 @@ func (q *Queue) Resize(fileSize int64) {
 		})
 		q.KeepNumbering()
 		q.setDirty()
+	} else {
+		q.sizeChecked.Store(false) // the old files stay
 	}
 	q.files.close(math.MaxInt64)
 	q.files.per = fileSize / EntrySize

@@ -6,6 +6,7 @@ import (
 	"unsafe"
 
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/reserve"
 )
@@ -90,6 +91,7 @@ func (d *Dispatcher) openQueues() error {
 		Dir: dir, FileSize: size, Files: d.options.Files, Log: queueLog{d}, ReadOnly: d.options.ReadOnly,
 		Dirty: d.markDirty, Background: d.options.Background,
 	}
+	private.Of(&d.queueOptions).SetOfStore()
 	if deleted := d.tombstones.List(); !d.options.ReadOnly && len(deleted) > 0 {
 		for _, one := range deleted { // the process may have died before it removed the files
 			if err := consumequeue.Purge(dir, one, size); err != nil {
