@@ -1,15 +1,20 @@
-// Package testport gives tests addresses at which a server can listen later, or again after a restart. A port that the
-// kernel has assigned will not do: while the server is down, any socket of the machine can get it.
+// Package testport gives a test ports that stay its own until it ends. A port that the kernel has assigned will not do:
+// while the server is down, any socket of the machine can get it. A restart then fails, or the clients that still call
+// the address reach the server of another test.
 package testport
 
 import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
 	"slices"
 	"sync/atomic"
+	"syscall"
 	"testing"
+
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // The ports lie below those that Linux and macOS assign.
@@ -41,6 +46,44 @@ func Reserve() (address string, release func(), err error) {
 	return find(0)
 }
 
+// Listen listens at an [Address] until the test ends, unless the caller closes the listener earlier.
+func Listen(t testing.TB) net.Listener {
+	t.Helper()
+	l, err := net.Listen("tcp", Address(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = l.Close() }) // it may be closed
+	return l
+}
+
+// AwaitClosed waits until nothing listens at an IPv4 address of the test, and returns it. A server that restarts within
+// the process needs that, because a child process of a parallel test has a copy of each socket until its exec.
+func AwaitClosed(t testing.TB, address string) string {
+	t.Helper()
+	parsed := netip.MustParseAddrPort(address)
+	waitfor.True(t, "the end of the listener at "+address, func() bool {
+		return !errors.Is(tryBind(parsed), syscall.EADDRINUSE)
+	})
+	return address
+}
+
+// tryBind returns the error that a server would get at an IPv4 address. Unlike a connection, that disturbs no server
+// that is there.
+func tryBind(address netip.AddrPort) error {
+	syscall.ForkLock.RLock() // no child process may get a copy of the socket
+	defer syscall.ForkLock.RUnlock()
+	socket, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
+	if err != nil {
+		return err
+	}
+	return errors.Join(
+		syscall.SetsockoptInt(socket, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1), // as net.Listen does
+		syscall.Bind(socket, &syscall.SockaddrInet4{Addr: address.Addr().As4(), Port: int(address.Port())}),
+		syscall.Close(socket),
+	)
+}
+
 func forTest(t testing.TB, distances ...int64) string {
 	t.Helper()
 	address, release, err := find(distances...)
@@ -70,19 +113,14 @@ func find(distances ...int64) (address string, release func(), err error) {
 // locks are the UDP sockets that keep other callers away from TCP ports.
 type locks []net.PacketConn
 
-// claim reports whether an address was free. It does not listen there, because the child process of a parallel test
-// would hold the port until its exec.
+// claim reports whether an address was free.
 func (l *locks) claim(address string) bool {
 	lock, err := net.ListenPacket("udp", address)
 	if err != nil {
 		return false
 	}
 	*l = append(*l, lock)
-	connection, err := net.Dial("tcp", address)
-	if err == nil {
-		_ = connection.Close() // nothing was written
-	}
-	return err != nil
+	return tryBind(netip.MustParseAddrPort(address)) == nil
 }
 
 func (l locks) release() {
