@@ -7,7 +7,6 @@ import (
 	"math"
 	"net/netip"
 	"regexp"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"unsafe"
 
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -375,11 +375,8 @@ func TestBodyMemory(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		_, err = v.DecodedBody(nil, 1024)
-		runtime.ReadMemStats(&after)
-		if took := after.TotalAlloc - before.TotalAlloc; took > 32<<20 {
+		allocated := allocs.InProcess(t, func() { _, err = v.DecodedBody(nil, 1024) })
+		if took := allocated.Bytes; took > 32<<20 {
 			t.Errorf("%x: %d MiB, %v", c.body, took>>20, err)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -343,11 +344,11 @@ func TestWriteFrameAllocatesNothing(t *testing.T) {
 		}()
 	}
 	for name, w := range writers {
-		if n := testing.AllocsPerRun(200, func() {
+		if n := allocs.PerCall(t, func() {
 			if _, err := b.WriteFrame(w, header); err != nil {
 				t.Error(err)
 			}
-		}); n != 0 {
+		}).Objects; n != 0 {
 			t.Errorf("%s: %v allocations", name, n)
 		}
 	}

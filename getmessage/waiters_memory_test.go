@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"go.uber.org/goleak"
 )
@@ -102,7 +103,7 @@ func TestWaitersAreReleased(t *testing.T) {
 func TestVisibleDoesNotAllocate(t *testing.T) {
 	ws, queues := newQueues(t, getmessage.Master, "a")
 	ws.Register(at(queues[0], 0), time.Time{}, func(getmessage.Woken) {})
-	if n := testing.AllocsPerRun(100, func() { ws.Visible("other", 3, 0, nil) }); n != 0 {
+	if n := allocs.PerCall(t, func() { ws.Visible("other", 3, 0, nil) }).Objects; n != 0 {
 		t.Errorf("%v allocations", n)
 	}
 }

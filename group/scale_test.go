@@ -3,7 +3,6 @@ package group_test
 import (
 	"context"
 	"fmt"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -13,20 +12,12 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/node/waitline"
+	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
 )
-
-// allocated returns the bytes that all goroutines allocate during a call. It measures work without a clock.
-func allocated(call func()) uint64 {
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	call()
-	runtime.ReadMemStats(&after)
-	return after.TotalAlloc - before.TotalAlloc
-}
 
 // lineUp starts workers one after the other, each with its own Group. They report the result of one call.
 func (n *node) lineUp(ctx context.Context, workers int, call func(g *group.Group) error) (done chan int) {
@@ -130,16 +121,12 @@ func (n *node) addOthers(count int) {
 func TestTakeAndLagsListNoOtherQueues(t *testing.T) {
 	n := start(t, warmlog.Options{}, group.Options{})
 	var b group.Batch
-	cost := func() uint64 {
-		least := ^uint64(0) // background work allocates, too
-		for range 20 {
-			least = min(least, allocated(func() {
-				must(t, n.Take(1, &b))
-				_, err := n.Lags(ctx)
-				must(t, err)
-			}))
-		}
-		return least
+	cost := func() int64 {
+		return allocs.PerCall(t, func() {
+			must(t, n.Take(1, &b))
+			_, err := n.Lags(ctx)
+			must(t, err)
+		}).Bytes
 	}
 	few := cost()
 	n.addOthers(50)

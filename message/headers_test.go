@@ -10,6 +10,7 @@ import (
 	"testing"
 	"unicode"
 
+	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/message"
 	"pgregory.net/rapid"
 )
@@ -132,7 +133,7 @@ func TestHeadersAreWrittenAndReadWithoutAnAllocation(t *testing.T) {
 		{Name: strings.Repeat("n", 100), Value: []byte("text")}, {Name: "\x00", Value: make([]byte, 20_000)},
 	}}
 	record, read := make([]byte, 0, 2*message.MaxProperties), 0
-	allocations := testing.AllocsPerRun(100, func() {
+	allocations := allocs.PerCall(t, func() {
 		if err := m.Validate(false); err != nil {
 			t.Fatal(err)
 		}
@@ -141,7 +142,7 @@ func TestHeadersAreWrittenAndReadWithoutAnAllocation(t *testing.T) {
 		for name, value := range v.Headers() {
 			read += len(name) + len(value)
 		}
-	})
+	}).Objects
 	if allocations != 0 || read != 20_105 {
 		t.Errorf("%v allocations for %d bytes", allocations, read)
 	}

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/message"
 	"pgregory.net/rapid"
 )
@@ -259,7 +260,7 @@ func TestViewReturnsTagsKeysAndUniqueKeyInPlace(t *testing.T) {
 			t.Fatal(err)
 		}
 		var got [3][]byte
-		allocations := testing.AllocsPerRun(10, func() { got = [3][]byte{v.Tags(), v.Keys(), v.UniqueKey()} })
+		allocations := allocs.PerCall(t, func() { got = [3][]byte{v.Tags(), v.Keys(), v.UniqueKey()} }).Objects
 		if !reflect.DeepEqual(got, c.want) || allocations > 0 {
 			t.Errorf("%s: got %q with %v allocations, want %q with none", name, got, allocations, c.want)
 		}

@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"math"
-	"runtime"
 	"slices"
 	"testing"
 
+	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -48,14 +48,13 @@ func TestZstdWindowCostsNoMoreThanContentOrLimit(t *testing.T) {
 		},
 	} {
 		v := bodyView(t, message.SysFlagCompressed|message.SysFlagZstd, c.body)
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		got, err := v.DecodedBody(nil, c.limit)
-		runtime.ReadMemStats(&after)
+		var got []byte
+		var err error
+		allocated := allocs.InProcess(t, func() { got, err = v.DecodedBody(nil, c.limit) })
 		if !bytes.Equal(got, c.want) || errors.Is(err, message.ErrBodyTooLarge) != (c.want == nil) {
 			t.Errorf("%s: %d bytes, want %d: %v", name, len(got), len(c.want), err)
 		}
-		if used := after.TotalAlloc - before.TotalAlloc; used > 24<<20 {
+		if used := allocated.Bytes; used > 24<<20 {
 			t.Errorf("%s: %d bytes allocated", name, used)
 		}
 		if !bytes.Equal(v.Body(), c.body) {

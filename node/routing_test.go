@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -130,12 +131,12 @@ func TestHotPullAllocatesNothing(t *testing.T) {
 	defer batch.Release()
 	for name, m := range map[string]*member{"master": master, "slave": slave} {
 		for _, offset := range []int64{1, 990} {
-			allocations := testing.AllocsPerRun(1000, func() {
+			allocations := allocs.PerCall(t, func() {
 				_, err := m.Pull(t.Context(), node.PullRequest{Group: group, Topic: topic, Offset: offset}, &batch)
 				if err != nil || len(batch.Records()) == 0 {
 					t.Fatal(batch.Status, err)
 				}
-			})
+			}).Objects
 			if allocations != 0 {
 				t.Errorf("a pull at offset %d of the %s allocates %v times", offset, name, allocations)
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	workqueue "github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -334,13 +335,13 @@ func TestLimitedTopicNeedsNoSyncAndNoAllocation(t *testing.T) {
 		var batch getmessage.Batch
 		defer batch.Release()
 		request, one := getmessage.Request{Topic: topic, Offset: 200}, message.Message{Topic: topic, QueueID: 1}
-		allocations := testing.AllocsPerRun(100, func() {
+		allocations := allocs.PerCall(t, func() {
 			_, err := m.Append(t.Context(), &one)
 			err = errors.Join(err, m.Store().Get(t.Context(), &request, &batch))
 			if err != nil || len(batch.Records()) != 32 {
 				t.Fatalf("%d messages: %v", len(batch.Records()), err)
 			}
-		})
+		}).Objects
 		if allocations > 0 {
 			t.Errorf("%v allocations", allocations)
 		}

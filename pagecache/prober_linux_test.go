@@ -14,6 +14,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/warmlog/warmlog/internal/testing/allocs"
 )
 
 // eachMethod runs a test with a prober that counts by cachestat, and with one that has only mincore.
@@ -345,7 +347,7 @@ func TestResidencyAllocatesNothing(t *testing.T) {
 	eachMethod(t, func(t *testing.T, p *Prober) {
 		f := newFile(t, t.TempDir(), 16)
 		m := mapFile(t, f)
-		if n := testing.AllocsPerRun(50, func() { p.Resident(f, m, 0, 16*pageSize) }); n != 0 {
+		if n := allocs.PerCall(t, func() { p.Resident(f, m, 0, 16*pageSize) }).Objects; n != 0 {
 			t.Errorf("%v allocations", n)
 		}
 	})

@@ -7,6 +7,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/positions"
+	"github.com/warmlog/warmlog/internal/testing/allocs"
 )
 
 // scene is a table whose group g is at offset 5 of orders/0, and is then moved. It implements positions.Queues for a
@@ -289,8 +290,8 @@ func TestReadOfAWatchedQueueAllocatesNothing(t *testing.T) {
 	s := newScene(t, true)
 	s.failOver(5)
 	at := int64(5)
-	if allocs := testing.AllocsPerRun(10, func() { s.read(at, at+1); at++ }); allocs > 0 {
-		t.Errorf("a read makes %v allocations", allocs)
+	if n := allocs.PerCall(t, func() { s.read(at, at+1); at++ }).Objects; n > 0 {
+		t.Errorf("a read makes %v allocations", n)
 	}
 	s.commit(at, positions.Taken)
 }

@@ -3,6 +3,7 @@ package routing_test
 import (
 	"testing"
 
+	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/routing"
 )
 
@@ -36,11 +37,11 @@ func TestDeprecatedFieldsDecideWhereTheirSuccessorsAreZero(t *testing.T) {
 }
 
 func TestAnswerWithoutDeprecatedFieldsAllocatesNothing(t *testing.T) {
-	allocations := testing.AllocsPerRun(10, func() {
+	allocations := allocs.PerCall(t, func() {
 		peers := [...]routing.Peer{{ID: routing.MasterID, Alive: true, End: 1000}}
 		self := routing.Broker{ID: 1, Slave: true, SlaveRead: true}
 		routing.Rules(0).Answer(self, routing.Group{}, routing.Pull{}, routing.Reader{}, peers[:])
-	})
+	}).Objects
 	if allocations != 0 {
 		t.Errorf("%v allocations", allocations)
 	}

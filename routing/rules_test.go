@@ -3,6 +3,8 @@ package routing
 import (
 	"fmt"
 	"testing"
+
+	"github.com/warmlog/warmlog/internal/testing/allocs"
 )
 
 const threshold = 10 // bytes, of ReturnBelow
@@ -241,7 +243,7 @@ func TestAnswerAllocatesNothing(t *testing.T) {
 	peers := []Peer{two, with(two, func(p *Peer) { p.ID = 7 })}
 	far := Pull{Status: Found, Suggest: true, End: 100}
 	reader := Reader{Group: "billing", Topic: "Orders", Zone: "north"}
-	if n := testing.AllocsPerRun(100, func() { Rules(0).Answer(master, group, far, reader, peers) }); n != 0 {
+	if n := allocs.PerCall(t, func() { Rules(0).Answer(master, group, far, reader, peers) }).Objects; n != 0 {
 		t.Errorf("%v allocations", n)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/warmlog/warmlog/internal/testing/allocs"
 )
 
 // javaSend is the header of a send of the Java client.
@@ -38,12 +40,12 @@ func TestHeadersOfClientsDoNotNeedTheGeneralDecoder(t *testing.T) {
 func TestRepeatedFieldsAreNotAllocatedAgain(t *testing.T) {
 	headers := [][]byte{[]byte(javaSend), []byte(strings.Replace(javaSend, "order-123456", "order-123457", 1))}
 	var c Command
-	allocations := testing.AllocsPerRun(100, func() {
+	allocations := allocs.PerCall(t, func() {
 		slices.Reverse(headers)
 		if err := decodeJSON(headers[0], &c); err != nil {
 			t.Fatal(err)
 		}
-	})
+	}).Objects
 	if allocations != 1 {
 		t.Errorf("%v allocations, want one for the properties", allocations)
 	}

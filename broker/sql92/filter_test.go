@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -33,7 +34,7 @@ func TestMatchesWithoutAllocation(t *testing.T) {
 		if err != nil {
 			t.Fatal(condition, err)
 		}
-		if n := testing.AllocsPerRun(100, func() { f.Match(order) }); n > 0 || f.Match(order) != want {
+		if n := allocs.PerCall(t, func() { f.Match(order) }).Objects; n > 0 || f.Match(order) != want {
 			t.Errorf("%s: %v with %v allocations", condition, f.Match(order), n)
 		}
 	}

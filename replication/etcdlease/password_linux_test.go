@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/internal/testing/etcdtest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
@@ -43,12 +44,12 @@ func TestRenewDoesNotSpinWhileEtcdIsDown(t *testing.T) {
 	a := newNodeWith(t, "a", withPassword(etcdlease.Options{Endpoints: []string{s.Address}}))
 	term := a.lead()
 	s.Stop()
-	allocations := testing.AllocsPerRun(1, func() {
+	allocations := allocs.InProcess(t, func() {
 		ctx, cancel := context.WithTimeout(t.Context(), 250*time.Millisecond)
 		defer cancel()
 		_, err := a.Renew(ctx, term)
 		want(t, "renewal", err, context.DeadlineExceeded)
-	})
+	}).Objects
 	if t.Log(allocations, "allocations"); allocations > 10_000 {
 		t.Error("Renew spins")
 	}

@@ -7,7 +7,6 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"golang.org/x/sys/unix"
@@ -267,14 +267,11 @@ func rollCost(t *testing.T, segments int) int64 {
 	}
 	roll(50)
 	const n = 200
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	roll(n)
-	runtime.ReadMemStats(&after)
+	allocated := allocs.InProcess(t, func() { roll(n) })
 	if got := s.Stats().Segments; got < segments+n {
 		t.Fatalf("%d segments", got)
 	}
-	return int64(after.TotalAlloc-before.TotalAlloc) / n
+	return allocated.Bytes / n
 }
 
 // Messages arrive for queues whose files were not opened yet, while no descriptor is free. Dispatch waits and

@@ -15,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/tempdir"
@@ -266,7 +267,8 @@ func TestSizeOfAWrongEntryCostsNoMemory(t *testing.T) {
 	s = storetest.Create(t, dir, o)
 	file := filepath.Join(consumequeue.Dir(layout.Store(dir).ConsumeQueue(), "orders", 0), layout.FileName(0))
 	storetest.WriteAt(t, file, consumequeue.EntrySize+8, binary.BigEndian.AppendUint32(nil, segment/2))
-	if n := allocated(func() { must(t, storetest.Readers["Messages"](t.Context(), s, victim)) }); n > segment/4 {
+	read := func() { must(t, storetest.Readers["Messages"](t.Context(), s, victim)) }
+	if n := allocs.InProcess(t, read).Bytes; n > segment/4 {
 		t.Errorf("%d bytes were allocated", n)
 	}
 }

@@ -6,26 +6,17 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"testing"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/offline"
 )
-
-// allocated returns the bytes that a function allocates. No other test may run.
-func allocated(f func()) uint64 {
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	f()
-	runtime.ReadMemStats(&after)
-	return after.TotalAlloc - before.TotalAlloc
-}
 
 // numberAt is the position of the queue offset in a record (8 bytes).
 const numberAt = 20
@@ -132,7 +123,7 @@ func TestChangedQueueOffsetCostsOneMessage(t *testing.T) {
 	const n, checkpoint = 12, 15
 	dir, places := killedLeader(t, n, checkpoint)
 	raw := storetest.ReadAt(t, filepath.Join(layout.Store(dir).CommitLog(), layout.FileName(0)), 0, replicaSegment)
-	if n := allocated(func() {
+	if n := allocs.InProcess(t, func() {
 		t.Run("all", func(t *testing.T) {
 			for _, corrupt := range []int{0, checkpoint, 3*n - 4, 3*n - 1} { // including the first and last ones of their queues
 				for _, bit := range []int{0, 1, 13, 45, 62} {
@@ -148,7 +139,7 @@ func TestChangedQueueOffsetCostsOneMessage(t *testing.T) {
 				}
 			}
 		})
-	}); n > 1<<30 {
+	}).Bytes; n > 1<<30 {
 		t.Errorf("%d bytes were allocated", n)
 	}
 }
@@ -167,7 +158,7 @@ func TestFirstQueueOffsetOfAFollower(t *testing.T) {
 					flipNumber(moved[at:], bit)
 				}
 				dir := t.TempDir()
-				if n := allocated(func() {
+				if n := allocs.InProcess(t, func() {
 					o := replicaOptions(d, getmessage.Slave)
 					s := storetest.Create(t, dir, o)
 					for i, from := range places[:30] {
@@ -191,7 +182,7 @@ func TestFirstQueueOffsetOfAFollower(t *testing.T) {
 						s, dir = again(t, s, dir, o, kill)
 					}
 					must(t, s.Close())
-				}); n > 64<<20 {
+				}).Bytes; n > 64<<20 {
 					t.Errorf("%d bytes were allocated", n)
 				}
 				size := int64(0)

@@ -4,11 +4,11 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"runtime"
 	"testing"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
@@ -40,12 +40,11 @@ func TestDispatchAllocatesLittle(t *testing.T) {
 	slave := storetest.Create(t, t.TempDir(), warmlog.Options{SegmentSize: 8 << 20, Role: getmessage.Slave})
 	must(t, slave.Replica().SetVisibleLimit(0))
 	must(t, slave.Replica().AppendRaw(ctx, 0, raw))
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	must(t, slave.Replica().SetVisibleLimit(math.MaxInt64))
-	must(t, slave.Dispatch(ctx))
-	runtime.ReadMemStats(&after)
-	if n := after.Mallocs - before.Mallocs; n > queues*each/2 {
+	allocated := allocs.InProcess(t, func() {
+		must(t, slave.Replica().SetVisibleLimit(math.MaxInt64))
+		must(t, slave.Dispatch(ctx))
+	})
+	if n := allocated.Objects; n > queues*each/2 {
 		t.Errorf("%d allocations for %d records", n, queues*each)
 	} else {
 		t.Logf("%d allocations for %d records", n, queues*each)

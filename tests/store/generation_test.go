@@ -10,6 +10,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
@@ -249,13 +250,8 @@ func TestMessagesEndsWithItsGeneration(t *testing.T) {
 	}
 }
 
-// The count includes the goroutines of the store. In a bubble they rest, because its clock stands still.
 func TestHotPullAllocatesNothing(t *testing.T) {
 	long.WithoutRace(t)
-	synctest.Test(t, hotPullAllocatesNothing)
-}
-
-func hotPullAllocatesNothing(t *testing.T) {
 	s := storetest.Create(t, t.TempDir(), warmlog.Options{})
 	reqs := make([]getmessage.Request, 3)
 	for id := range reqs {
@@ -271,8 +267,7 @@ func hotPullAllocatesNothing(t *testing.T) {
 			must(t, s.Pull(t.Context(), &getmessage.Request{Topic: "orders", QueueID: id}, &b))
 		}
 	}
-	synctest.Wait()
-	if n := testing.AllocsPerRun(100, pull); n != 0 {
+	if n := allocs.PerCall(t, pull).Objects; n != 0 {
 		t.Errorf("%v allocations in 6 pulls", n)
 	}
 }

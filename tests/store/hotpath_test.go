@@ -16,6 +16,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/internal/testing/fixtures"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -39,7 +40,7 @@ func TestHotGetAllocatesNothing(t *testing.T) {
 	storetest.LockFiles(t, store.Dir())
 	var batch getmessage.Batch
 	hotPulls(t, store, &batch, 100) // lets the batch grow
-	if n := testing.AllocsPerRun(200, func() { hotPulls(t, store, &batch, 20) }); n != 0 {
+	if n := allocs.PerCall(t, func() { hotPulls(t, store, &batch, 20) }).Objects; n != 0 {
 		t.Errorf("%v allocations in 20 pulls", n)
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/warmlog/warmlog"
@@ -18,6 +17,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
+	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -547,18 +547,13 @@ func TestRepeatedChecksOfManyQueuesReadNothing(t *testing.T) {
 
 func TestPullOfATrimmedQueueAllocatesNothing(t *testing.T) {
 	long.WithoutRace(t)
-	synctest.Test(t, pullOfATrimmedQueueAllocatesNothing) // see TestHotPullAllocatesNothing
-}
-
-func pullOfATrimmedQueueAllocatesNothing(t *testing.T) {
 	s := storetest.Create(t, t.TempDir(), trimOptions())
 	addKeyed(t, s, "orders", 0, 20)
 	must(t, s.Trim(t.Context(), "orders", 0, 10))
 	var b getmessage.Batch
 	defer b.Release()
 	ctx, req := t.Context(), &getmessage.Request{Topic: "orders", Offset: 10}
-	synctest.Wait()
-	if n := testing.AllocsPerRun(100, func() { _ = s.Get(ctx, req, &b) }); n > 0 || len(b.Records()) != 10 {
+	if n := allocs.PerCall(t, func() { _ = s.Get(ctx, req, &b) }).Objects; n > 0 || len(b.Records()) != 10 {
 		t.Errorf("%v allocations for %d records", n, len(b.Records()))
 	}
 }

@@ -7,11 +7,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/node/catalog"
+	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -27,21 +27,13 @@ func loadLarge(t *testing.T, dir string, entries int) *Tables {
 	return tables
 }
 
-func allocatedBy(f func()) uint64 {
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	f()
-	runtime.ReadMemStats(&after)
-	return after.TotalAlloc - before.TotalAlloc
-}
-
 func TestNewEntryCostsTheSameInALargeTable(t *testing.T) {
-	cost := func(entries int) (bytes uint64) {
+	cost := func(entries int) (bytes int64) {
 		tables := loadLarge(t, t.TempDir(), entries)
 		for i := range 10 {
 			name := fmt.Sprint("new", i)
 			tables.Snapshot() // as the background work of a broker does
-			bytes += allocatedBy(func() {
+			bytes += allocs.InProcess(t, func() {
 				_, err := tables.EnsureRetryTopic(name)
 				must(t, errors.Join(err, tables.Draft().SetTopic(name, catalog.NewTopic(4))))
 				type entry = catalog.Entry[progress.Topic]
@@ -49,7 +41,7 @@ func TestNewEntryCostsTheSameInALargeTable(t *testing.T) {
 					return entry{Value: new(catalog.NewTopic(4)), Stamp: 1}, true
 				})
 				must(t, tables.Commit())
-			})
+			}).Bytes
 		}
 		return bytes
 	}

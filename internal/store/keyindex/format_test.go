@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/store/keyindex"
+	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 	"pgregory.net/rapid"
@@ -89,7 +90,7 @@ func TestHash(t *testing.T) {
 		}
 	})
 	topic, key := []byte("orders"), []byte(strings.Repeat("k", 400))
-	if n := testing.AllocsPerRun(100, func() { keyindex.Hash(topic, key) }); n != 0 {
+	if n := allocs.PerCall(t, func() { keyindex.Hash(topic, key) }).Objects; n != 0 {
 		t.Errorf("%v allocations", n)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog/internal/store/segments"
 	"github.com/warmlog/warmlog/internal/store/statelog"
 	"github.com/warmlog/warmlog/internal/store/work"
+	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/internal/testing/enginetest"
 	"github.com/warmlog/warmlog/message"
 )
@@ -103,7 +104,7 @@ func TestEachRecordIsAppliedOnceAndInOrder(t *testing.T) {
 	}
 	f.isBusy = false
 	f.has("abcd")
-	if allocations := testing.AllocsPerRun(10, func() { _ = f.reader.CatchUp(t.Context()) }); allocations > 0 {
+	if allocations := allocs.PerCall(t, func() { _ = f.reader.CatchUp(t.Context()) }).Objects; allocations > 0 {
 		t.Errorf("%v allocations without a new record", allocations)
 	}
 }
