@@ -50,7 +50,7 @@ func begin(t testing.TB, o broker.Options) *broker.Broker {
 		o.Dir = t.TempDir()
 	}
 	// A promoted broker calls the last address of its master, and would depose a broker of another test there.
-	o.Name, o.Listen, o.HA = "broker-a", "127.0.0.1:0", testport.Address(t)
+	o.Name, o.Listen, o.HA = "broker-a", testport.BrokerAddress(t), testport.Address(t)
 	o.Store.SegmentSize = cmp.Or(o.Store.SegmentSize, 1<<20)
 	o.Store.QueueFileSize = cmp.Or(o.Store.QueueFileSize, 20*1000)
 	o.Store.IndexEntries = cmp.Or(o.Store.IndexEntries, 4096) // a check of the default file reads 20 MB of slots

@@ -3,7 +3,6 @@ package broker_test
 import (
 	"context"
 	"fmt"
-	"net"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -12,13 +11,13 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // names starts a name server, and returns its address, too.
 func names(t testing.TB) (string, *nameservice.Server) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	l := testport.Listen(t)
 	s := nameservice.NewServer(remoting.Options{})
 	done := make(chan struct{})
 	go func() { defer close(done); _ = s.Serve(l) }() // returns when the server is closed

@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/long"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -55,8 +56,7 @@ func TestSilentSlaveExpiresAfterThreeTimesDeadAfterAndReturns(t *testing.T) {
 // asRelease49 returns an address at which a name service answers with the version of RocketMQ 4.9.7. It calls
 // requested with each request.
 func asRelease49(t *testing.T, service string, requested func(*remoting.Command)) (address string) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	l := testport.Listen(t)
 	var copying sync.WaitGroup
 	t.Cleanup(func() {
 		must(t, l.Close())

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -10,6 +9,7 @@ import (
 	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/manualtest"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 )
 
 // Reasons why a subcommand does not work, in Markdown.
@@ -234,10 +234,7 @@ func listDifferences() string {
 
 // handledRequests returns a function that reports whether the broker or the name service handles a request.
 func handledRequests(t *testing.T) func(code int32) bool {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := testport.Listen(t)
 	names := nameservice.NewServer(remoting.Options{})
 	t.Cleanup(names.Close)
 	go func() { _ = names.Serve(l) }() // until Close

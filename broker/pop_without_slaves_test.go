@@ -10,6 +10,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -99,8 +100,7 @@ type valve struct {
 }
 
 func newValve(t *testing.T, target string) *valve {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	l := testport.Listen(t)
 	v := &valve{address: l.Addr().String()}
 	var copying sync.WaitGroup
 	pipe := func(to io.Writer, from, other net.Conn) {

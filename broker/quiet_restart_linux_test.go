@@ -68,7 +68,9 @@ func (m *member) start() {
 	if m.leases != nil {
 		o.Lease = m.leases.Client(10 * time.Second)
 	}
-	l, err := net.Listen("tcp", m.names)
+	testport.AwaitClosed(m.t, o.Listen)
+	testport.AwaitClosed(m.t, o.HA)
+	l, err := net.Listen("tcp", testport.AwaitClosed(m.t, m.names))
 	must(m.t, err)
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = service.Serve(l) }) // until Close

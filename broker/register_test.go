@@ -4,13 +4,13 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"net"
 	"testing"
 	"time"
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/progress"
 )
@@ -19,8 +19,7 @@ import (
 // soon as the other name server has its route.
 func TestSilentNameServerDelaysNoProducer(t *testing.T) {
 	t.Parallel()
-	silent, err := net.Listen("tcp", "127.0.0.1:0") // the kernel accepts
-	must(t, err)
+	silent := testport.Listen(t) // the kernel accepts
 	defer silent.Close()
 	address, service := names(t)
 	c := connect(t, open(t, broker.Options{NameServers: []string{silent.Addr().String(), address}}))

@@ -2,13 +2,13 @@ package broker_test
 
 import (
 	"crypto/tls"
-	"net"
 	"strings"
 	"testing"
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -25,8 +25,7 @@ func loginWithTLS(t testing.TB, b *broker.Broker, name string) client {
 // The name service and the master require TLS. The slave does not, and finds out that they do.
 func TestBrokersUseTLSWhereItIsRequired(t *testing.T) {
 	t.Parallel()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	l := testport.Listen(t)
 	service := nameservice.NewServer(remoting.Options{RequireTLS: true})
 	go func() { _ = service.Serve(l) }() // until Close
 	t.Cleanup(service.Close)

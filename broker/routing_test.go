@@ -17,6 +17,7 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/pagecache"
 	"github.com/warmlog/warmlog/routing"
@@ -113,8 +114,7 @@ type relay struct {
 
 // listen returns the address of the relay, as the option Master of a slave. It forwards until the test ends.
 func (r *relay) listen(t testing.TB) func() string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	l := testport.Listen(t)
 	ctx, stop := context.WithCancel(context.Background())
 	var done sync.WaitGroup
 	t.Cleanup(func() { stop(); _ = l.Close(); done.Wait() })

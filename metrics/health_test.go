@@ -3,7 +3,6 @@ package metrics_test
 import (
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/metrics"
 	"github.com/warmlog/warmlog/replication"
@@ -22,7 +22,7 @@ import (
 // replicate starts a node, and returns the handler of its store, too.
 func replicate(t *testing.T, o replication.Options) (*replication.Node, http.Handler) {
 	s := storetest.Create(t, t.TempDir(), warmlog.Options{Role: getmessage.Slave})
-	o.Listen = "127.0.0.1:0"
+	o.Listen = testport.Address(t)
 	node, err := replication.Start(s, o)
 	storetest.Must(t, err)
 	t.Cleanup(func() { _ = node.Close() })
@@ -70,8 +70,7 @@ func TestHealthFollowsTheInSyncSet(t *testing.T) {
 }
 
 func TestStartingMasterIsUnhealthy(t *testing.T) {
-	silent, err := net.Listen("tcp", "127.0.0.1:0")
-	storetest.Must(t, err)
+	silent := testport.Listen(t)
 	defer silent.Close()
 	_, h := replicate(t, replication.Options{Name: "a", Replicas: []string{silent.Addr().String()}})
 	awaitHealth(t, h, http.StatusServiceUnavailable, replication.ErrStarting.Error())

@@ -16,6 +16,7 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/tempdir"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/metrics"
@@ -38,7 +39,7 @@ func openMember(t *testing.T, dir, name string, master *member) *member {
 }
 
 func openMemberWith(t *testing.T, policy getmessage.Policy, dir, name string, master *member) *member {
-	o := node.Options{ClientAddress: name, Replication: replication.Options{Listen: "127.0.0.1:0"}}
+	o := node.Options{ClientAddress: name, Replication: replication.Options{Listen: testport.Address(t)}}
 	o.Store = warmlog.Options{SegmentSize: 4 << 20, QueueFileSize: 20_000, IndexEntries: 4096}
 	o.Store.Policy = policy
 	o.Store.Memory.Bytes = 256 << 10

@@ -5,21 +5,18 @@ package nameservice_test
 
 import (
 	"errors"
-	"net"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/nameservice"
 	"github.com/warmlog/warmlog/progress"
 )
 
 func TestClientRegistersWithAServer(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := testport.Listen(t)
 	server := nameservice.NewServer(remoting.Options{})
 	defer server.Close()
 	go func() { _ = server.Serve(l) }() // until Close

@@ -3,19 +3,16 @@ package remoting_test
 import (
 	"bytes"
 	"errors"
-	"net"
 	"testing"
 
 	current "github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/remoting"
 )
 
 func TestClientCallsAServer(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := testport.Listen(t)
 	server := remoting.NewServer(remoting.Options{Handler: func(r *current.Request) {
 		_ = r.Ticket().Answer(&remoting.Command{Code: remoting.PullNotFound, Body: r.Body}) // the client checks it
 	}})

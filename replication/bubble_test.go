@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/node/network"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -47,10 +48,12 @@ func networkOf(t testing.TB) replication.Network {
 	return network.TCP{}
 }
 
-// tryStart is [replication.Start] on the network of a test.
+// tryStart is [replication.Start] on the network of a test. On the real one, any port means a reserved one.
 func tryStart(t testing.TB, store *warmlog.Store, o replication.Options) (*replication.Node, error) {
 	if _, simulated := bubbles.Load(t); simulated {
 		o = o.WithNetwork(networkOf(t))
+	} else if o.Listen == "127.0.0.1:0" {
+		o.Listen = testport.Address(t)
 	}
 	return replication.Start(store, o)
 }

@@ -5,12 +5,12 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"errors"
-	"net"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -40,8 +40,7 @@ func TestDeprecatedMethodsFollowTheRoles(t *testing.T) {
 
 func TestDeprecatedErrRecoveringMatchesAWaitingMaster(t *testing.T) {
 	t.Parallel()
-	silent, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	silent := testport.Listen(t)
 	defer silent.Close()
 	master := start(t, t.TempDir(), masterOptions(replication.Options{Replicas: []string{silent.Addr().String()}}))
 	_, err = master.store.Append(t.Context(), storetest.Message("orders", 0, 0, 10))

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"syscall"
 	"testing"
 	"time"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -72,15 +72,11 @@ func startOn(t testing.TB, dir string, store *warmlog.Store, o replication.Optio
 	if os.Getenv("WARMLOG_LOG") != "" && o.Logger == nil {
 		o.Logger = slog.New(slog.NewTextHandler(os.Stderr, nil)).With("node", o.Name)
 	}
-	var node *replication.Node
-	waitfor.Success(t, "a free address", func() (err error) {
-		node, err = tryStart(t, store, o)
-		// The child process of a parallel test holds a closed listener until its exec.
-		if !errors.Is(err, syscall.EADDRINUSE) {
-			must(t, err)
-		}
-		return err
-	})
+	if _, simulated := bubbles.Load(t); !simulated && o.Listen != "" {
+		testport.AwaitClosed(t, o.Listen)
+	}
+	node, err := tryStart(t, store, o)
+	must(t, err)
 	e := &end{t, dir, store, node}
 	t.Cleanup(e.stop)
 	return e

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/replication/internal/secret"
 )
 
@@ -24,10 +25,7 @@ var wideSecret = "\xff\xfe" + strings.Join(strings.Split(plainSecret+"\r\n", "")
 
 // listenWithOneForm authenticates connections as release 0.2 does: the secret has exactly these bytes.
 func listenWithOneForm(t *testing.T, form string) (address string) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	listener := testport.Listen(t)
 	answer := func(l *link) error {
 		nonce := []byte(randomID())
 		_, err := io.ReadFull(l.conn, make([]byte, len(greeting)))

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -69,7 +70,7 @@ func TestTopicsOfSlavesAreLimitedSeparately(t *testing.T) {
 }
 
 func TestTemplateHasARouteOnlyWhileAMasterAcceptsMessages(t *testing.T) {
-	s, address := serve(t, "127.0.0.1:0")
+	s, address := serve(t, testport.Address(t))
 	defer s.Close()
 	client := dial(t, address)
 	topics := orders(4)

@@ -5,14 +5,15 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 func TestDeprecatedClientRegistersWithAllServers(t *testing.T) {
 	ctx := t.Context()
-	first, firstAddress := serve(t, "127.0.0.1:0")
+	first, firstAddress := serve(t, testport.Address(t))
 	defer first.Close()
-	second, secondAddress := serve(t, "127.0.0.1:0")
+	second, secondAddress := serve(t, testport.Address(t))
 	defer second.Close()
 	c := NewClient(firstAddress, secondAddress)
 	defer c.Close()
@@ -44,7 +45,7 @@ func TestDeprecatedClientRegistersWithAllServers(t *testing.T) {
 
 func TestDeprecatedClientReportsAndRenewsALostConnection(t *testing.T) {
 	ctx := t.Context()
-	s, address := serve(t, "127.0.0.1:0")
+	s, address := serve(t, testport.Address(t))
 	defer s.Close()
 	s.Table.mu.Lock()
 	s.Table.MaxBrokers = 1
@@ -72,7 +73,7 @@ func TestDeprecatedClientReportsAndRenewsALostConnection(t *testing.T) {
 }
 
 func TestDeprecatedMethodsOfARegistrarLeaveACurrentServerAlone(t *testing.T) {
-	s, server := serve(t, "127.0.0.1:0")
+	s, server := serve(t, testport.Address(t))
 	t.Cleanup(s.Close)
 	r := claimant(t, server, firstBroker, 0, 1)
 	if err := r.UnregisterSlave(t.Context(), secondBroker); err != nil || len(r.Faults()) > 0 {

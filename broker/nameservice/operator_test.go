@@ -3,7 +3,6 @@ package nameservice
 import (
 	"encoding/json"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/progress"
 )
@@ -35,10 +35,7 @@ func operate(t *testing.T, prepare func(*Server) error) operator {
 			t.Fatal(err)
 		}
 	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := testport.Listen(t)
 	go func() { _ = s.Serve(l) }() // until Close
 	return operator{t, dial(t, l.Addr().String()), s, l.Addr().String()}
 }

@@ -2,12 +2,12 @@ package nameservice
 
 import (
 	"context"
-	"net"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/progress"
 )
@@ -26,18 +26,14 @@ func registrar(t testing.TB, servers ...string) (r *Registrar, set func(topics m
 
 // silent accepts connections and never answers.
 func silent(t testing.TB) (address string) {
-	l, err := net.Listen("tcp", "127.0.0.1:0") // the kernel accepts
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = l.Close() })
+	l := testport.Listen(t) // the kernel accepts
 	return l.Addr().String()
 }
 
 // One of two name servers does not answer. Topics are in the routes of the other one at once, and the creation of topics
 // does not take seconds.
 func TestSilentNameServerDelaysNothing(t *testing.T) {
-	s, address := serve(t, "127.0.0.1:0")
+	s, address := serve(t, testport.Address(t))
 	defer s.Close()
 	r, set := registrar(t, silent(t), address)
 	ctx, began := context.Background(), time.Now()
@@ -62,7 +58,7 @@ func TestSilentNameServerDelaysNothing(t *testing.T) {
 // A name server that restarts, or has removed the broker, has the registration again long before the next interval.
 func TestBrokerRegistersAgain(t *testing.T) {
 	t.Parallel() // mostly waits
-	s, address := serve(t, "127.0.0.1:0")
+	s, address := serve(t, testport.Address(t))
 	r, _ := registrar(t, address)
 	awaitRegistrar(t, r)
 	for range 3 {
@@ -85,11 +81,8 @@ func TestBrokerRegistersAgain(t *testing.T) {
 // A name server does not answer for longer than a registration waits. Then it reads the requests on all connections, also
 // on those that the broker has closed since. The broker is in the routes within seconds, and stays there.
 func TestBrokerReturnsAfterStall(t *testing.T) {
-	t.Parallel()                               // it mostly waits
-	l, err := net.Listen("tcp", "127.0.0.1:0") // the kernel accepts connections and requests
-	if err != nil {
-		t.Fatal(err)
-	}
+	t.Parallel()            // it mostly waits
+	l := testport.Listen(t) // the kernel accepts connections and requests
 	registrar(t, l.Addr().String())
 	time.Sleep(answerTimeout + 2*retryPause)
 	s := NewServer(remoting.Options{})
@@ -106,7 +99,7 @@ func TestBrokerReturnsAfterStall(t *testing.T) {
 
 // A broker without a registration is not in the routes.
 func TestRegistrationEnds(t *testing.T) {
-	s, address := serve(t, "127.0.0.1:0")
+	s, address := serve(t, testport.Address(t))
 	defer s.Close()
 	var ended atomic.Bool
 	r := NewRegistrar(RegistrarOptions{Servers: []string{address}, Current: func() *Registration {
@@ -124,9 +117,9 @@ func TestRegistrationEnds(t *testing.T) {
 
 // An empty answer counts as an answer. Brokers that start together get one while other name servers are still down.
 func TestBrokersFailsOnlyIfNoNameServerAnswers(t *testing.T) {
-	s, address := serve(t, "127.0.0.1:0")
+	s, address := serve(t, testport.Address(t))
 	defer s.Close()
-	stopped, away := serve(t, "127.0.0.1:0")
+	stopped, away := serve(t, testport.Address(t))
 	stopped.Close()
 	r, _ := registrar(t, away, address)
 	if found, err := r.Brokers(t.Context(), "other"); err != nil || len(found) > 0 {
@@ -139,7 +132,7 @@ func TestBrokersFailsOnlyIfNoNameServerAnswers(t *testing.T) {
 }
 
 func TestRegistrationIsRepeatedWithinItsExpiry(t *testing.T) {
-	s, address := serve(t, "127.0.0.1:0")
+	s, address := serve(t, testport.Address(t))
 	defer s.Close()
 	registration := &Registration{Cluster: "c", Name: "b", ID: 1, Address: firstBroker, Expiry: 4 * time.Millisecond}
 	var answers atomic.Int64

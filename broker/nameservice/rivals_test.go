@@ -2,7 +2,6 @@ package nameservice
 
 import (
 	"fmt"
-	"net"
 	"strings"
 	"testing"
 	"time"
@@ -48,7 +47,7 @@ func TestTwoBrokersWithOneNameAndIDAreReported(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s, server := serve(t, "127.0.0.1:0")
+			s, server := serve(t, testport.Address(t))
 			t.Cleanup(s.Close)
 			one := claimant(t, server, firstBroker, first.id, first.epoch)
 			other := claimant(t, server, secondBroker, first.id, 1)
@@ -91,10 +90,7 @@ func TestSuccessorIsNoRival(t *testing.T) {
 // foreignServer answers like a name server of RocketMQ that lists firstBroker as the master. Release 4 never answers a
 // request that it does not know. Source: DefaultRequestProcessor.processRequest.
 func foreignServer(t *testing.T, release int) (address string) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := testport.Listen(t)
 	members := fmt.Sprintf(`{"brokerAddrs":{0:%q},"brokerName":"b","cluster":"c"}`, firstBroker)
 	s := remoting.NewServer(remoting.Options{Handler: func(r *remoting.Request) {
 		answer := &remoting.Command{}
@@ -149,7 +145,7 @@ func TestNameServerThatStaysAwayIsAFault(t *testing.T) {
 func TestConflictEndsWithItsNameServer(t *testing.T) {
 	long.Slow(t)
 	t.Parallel()
-	s, server := serve(t, "127.0.0.1:0")
+	s, server := serve(t, testport.Address(t))
 	t.Cleanup(s.Close)
 	one := claimant(t, server, firstBroker, 0, 1)
 	claimant(t, server, secondBroker, 0, 1)

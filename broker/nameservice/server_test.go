@@ -12,6 +12,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/base/fastjson"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -69,7 +70,7 @@ func addresses(s *Server, topic string) map[int64]string {
 }
 
 func TestClientsGetRoutesInTheirFormat(t *testing.T) {
-	s, address := serve(t, "127.0.0.1:0")
+	s, address := serve(t, testport.Address(t))
 	defer s.Close()
 	master, slave, client := dial(t, address), dial(t, address), dial(t, address)
 	registration := &Registration{Cluster: "c", Name: "a", Address: "m:1", HA: "m:2", Topics: orders(4)}
@@ -107,7 +108,7 @@ func TestClientsGetRoutesInTheirFormat(t *testing.T) {
 
 // A broker has connected again before the name server saw the end of its first connection.
 func TestBrokerStaysWhenItsOldConnectionEnds(t *testing.T) {
-	s, address := serve(t, "127.0.0.1:0")
+	s, address := serve(t, testport.Address(t))
 	defer s.Close()
 	registration := &Registration{Cluster: "c", Name: "b", Address: "127.0.0.1:1", Topics: orders(1)}
 	register := func() *remoting.Conn {
@@ -130,7 +131,7 @@ func TestBrokerStaysWhenItsOldConnectionEnds(t *testing.T) {
 // The brokers of a client that registers without end are limited, and leave with its connection. Known brokers can still
 // register.
 func TestNumberOfBrokersIsLimited(t *testing.T) {
-	s, address := serve(t, "127.0.0.1:0")
+	s, address := serve(t, testport.Address(t))
 	defer s.Close()
 	s.Table.MaxBrokers, s.Table.MaxTopics = 10, 10
 	register := func(conn *remoting.Conn, name string, topics int) bool {
@@ -170,7 +171,7 @@ func TestNumberOfBrokersIsLimited(t *testing.T) {
 
 // A broker whose registration expired while the name server was suspended learns it from the end of its connection.
 func TestExpiredBrokersAreDisconnected(t *testing.T) {
-	s, address := serve(t, "127.0.0.1:0")
+	s, address := serve(t, testport.Address(t))
 	defer s.Close()
 	conn := dial(t, address)
 	ask(t, conn, (&Registration{Cluster: "c", Name: "b", Address: "127.0.0.1:1"}).command())

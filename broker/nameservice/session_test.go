@@ -3,21 +3,18 @@ package nameservice
 import (
 	"fmt"
 	"maps"
-	"net"
 	"sync"
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/progress"
 )
 
 // countingServer is a name server with a configuration. It reports the number of topics of each registration.
 func countingServer(t *testing.T, config string) (address string, topics <-chan int) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := testport.Listen(t)
 	counts := make(chan int, 100)
 	s := remoting.NewServer(remoting.Options{Handler: func(r *remoting.Request) {
 		answer := &remoting.Command{}

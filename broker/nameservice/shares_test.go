@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -14,7 +15,7 @@ func TestOneConnectionLeavesRoomForOtherBrokers(t *testing.T) {
 		name            string
 		brokers, topics int
 	}{{"brokers", 40, 0}, {"topics", 0, 40}} {
-		s, address := serve(t, "127.0.0.1:0")
+		s, address := serve(t, testport.Address(t))
 		defer s.Close()
 		s.Table.mu.Lock()
 		s.Table.MaxBrokers, s.Table.MaxTopics = limit.brokers, limit.topics

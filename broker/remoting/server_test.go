@@ -3,6 +3,8 @@ package remoting
 import (
 	"net"
 	"testing"
+
+	"github.com/warmlog/warmlog/internal/testing/testport"
 )
 
 // closingListener closes its server just before it returns a connection.
@@ -18,10 +20,7 @@ func (l closingListener) Accept() (net.Conn, error) {
 }
 
 func TestConnectionDuringCloseDoesNotCountAsRefused(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := testport.Listen(t)
 	dial(t, l.Addr().String(), Options{})
 	s := NewServer(Options{})
 	if err := s.Serve(closingListener{l, s}); err != nil {

@@ -14,13 +14,16 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // startBroker starts a broker and returns its address.
 func startBroker(t *testing.T, args ...string) (p *process, address string) {
 	t.Helper()
-	p = start(t, append([]string{"serve", "--disk-limits=0", "--json", "--dir", t.TempDir(), "--listen", "127.0.0.1:0", "--ha", "127.0.0.1:0", "--name-service", "127.0.0.1:0"}, args...)...)
+	p = start(t, append([]string{"serve", "--disk-limits=0", "--json", "--dir", t.TempDir(),
+		"--listen", testport.BrokerAddress(t), "--ha", testport.Address(t), "--name-service", testport.Address(t),
+	}, args...)...)
 	return p, lines[servingJSON](t, p.line())[0].Address
 }
 

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"net"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 )
 
 // at returns the words of a command line for a broker, which may be slow on a busy machine.
@@ -44,8 +44,7 @@ var brokerCommands = []string{
 
 // serveWith returns the address of a server with a handler.
 func serveWith(t *testing.T, handler func(*remoting.Request)) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	storetest.Must(t, err)
+	l := testport.Listen(t)
 	server := remoting.NewServer(remoting.Options{Handler: handler})
 	t.Cleanup(server.Close)
 	go func() { _ = server.Serve(l) }() // until Close
@@ -56,8 +55,7 @@ func TestCommandsFailAtAServerThatIsNoBroker(t *testing.T) {
 	t.Parallel()
 	serving := lines[servingJSON](t, start(t, "serve", "--json", "--disk-limits=0", "--dir", t.TempDir(),
 		"--listen", "127.0.0.1:0", "--ha", "127.0.0.1:0", "--name-service", "127.0.0.1:0").line())[0]
-	hanging, err := net.Listen("tcp", "127.0.0.1:0") // accepts no connection
-	storetest.Must(t, err)
+	hanging := testport.Listen(t) // accepts no connection
 	defer hanging.Close()
 	mute := serveWith(t, func(*remoting.Request) {}) // as RocketMQ 4's name server with an unknown code
 	for _, line := range brokerCommands {

@@ -1,13 +1,13 @@
 package main
 
 import (
-	"net"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/tempdir"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 )
 
 // warningJSON is a line of the log with --json.
@@ -40,10 +40,7 @@ func TestDeprecatedMasterFlagsWarnAndLeaveTheOutputIntact(t *testing.T) {
 
 func TestDeprecatedMasterFlagsDoNotStartWithoutAReplica(t *testing.T) {
 	t.Parallel()
-	closing, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	closing := testport.Listen(t)
 	defer closing.Close()
 	go func() {
 		for {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"crypto/tls"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -111,8 +110,7 @@ func TestNameServiceListensOnThisMachineByDefault(t *testing.T) {
 }
 
 func TestNameServiceNamesWhatIsWrong(t *testing.T) {
-	taken, err := net.Listen("tcp", "127.0.0.1:0")
-	storetest.Must(t, err)
+	taken := testport.Listen(t)
 	defer taken.Close()
 	corrupt := t.TempDir()
 	pairs := filepath.Join(corrupt, "config", "kvConfig.json")

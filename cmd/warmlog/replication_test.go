@@ -7,13 +7,15 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/replication"
 )
 
 // startMaster starts a master with small segments.
 func startMaster(t *testing.T, dir string, args ...string) *process {
 	t.Helper()
-	p := start(t, append([]string{"master", "--dir", dir, "--ha", "127.0.0.1:0", "--name", "master", "--topic", "orders", "--segment-size", "65536", "--queue-file-size", "2000"}, args...)...)
+	p := start(t, append([]string{"master", "--dir", dir, "--ha", testport.Address(t), "--name", "master",
+		"--topic", "orders", "--segment-size", "65536", "--queue-file-size", "2000"}, args...)...)
 	p.at = lines[listeningJSON](t, p.line())[0].Listening
 	return p
 }
@@ -142,7 +144,7 @@ func TestMasterWaitsForReplica(t *testing.T) {
 func TestMasterWithNewDiskCopiesFromReplicate(t *testing.T) {
 	t.Parallel()
 	master := startMaster(t, t.TempDir())
-	slave := startSlave(t, t.TempDir(), master, "--ha", "127.0.0.1:0")
+	slave := startSlave(t, t.TempDir(), master, "--ha", testport.Address(t))
 	end, replica := master.fill(10), ""
 	slave.until(func(s *replication.Status) bool { replica = s.Address; return s.Written >= end })
 	next := startMaster(t, t.TempDir(), "--replica", replica)

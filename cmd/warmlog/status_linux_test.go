@@ -12,13 +12,14 @@ import (
 	"github.com/warmlog/warmlog/internal/broker/groupstate"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/tempdir"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // serveMember starts a broker of a group that waits for one slave.
 func serveMember(t *testing.T, dir string, flags ...string) (*process, servingJSON) {
-	p := start(t, slices.Concat(strings.Fields("serve --disk-limits=0 --json --name-service= --in-sync 1 "+
-		"--listen 127.0.0.1:0 --ha 127.0.0.1:0 --dir"), []string{dir}, flags)...)
+	p := start(t, slices.Concat(strings.Fields("serve --disk-limits=0 --json --name-service= --in-sync 1"),
+		[]string{"--listen", testport.BrokerAddress(t), "--ha", testport.Address(t), "--dir", dir}, flags)...)
 	return p, lines[servingJSON](t, p.line())[0]
 }
 

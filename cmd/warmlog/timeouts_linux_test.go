@@ -3,12 +3,12 @@ package main
 import (
 	"context"
 	"io"
-	"net"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/warmlog/warmlog/internal/testing/etcdtest"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
@@ -71,10 +71,7 @@ func TestSilentMasterIsGivenUpAfterDeadAfter(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			silent, err := net.Listen("tcp", "127.0.0.1:0")
-			if err != nil {
-				t.Fatal(err)
-			}
+			silent := testport.Listen(t)
 			defer silent.Close()
 			follow(t, silent.Addr().String())
 			waitfor.Return(t, "a connection that ends long before the default of 5 s", func() {

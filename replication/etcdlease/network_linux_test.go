@@ -5,6 +5,8 @@ import (
 	"net"
 	"sync"
 	"testing"
+
+	"github.com/warmlog/warmlog/internal/testing/testport"
 )
 
 // network is a TCP proxy in front of etcd. Each direction can be blocked: its bytes wait, as in a partition, and arrive
@@ -26,8 +28,7 @@ type network struct {
 // newNetwork returns a proxy that requires TLS if there is a configuration.
 func newNetwork(t *testing.T, to string, config *tls.Config) *network {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	l := testport.Listen(t)
 	if config != nil {
 		l = tls.NewListener(l, config)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/node"
 	"github.com/warmlog/warmlog/replication"
@@ -159,7 +160,7 @@ func TestFullSlaveRecoversOnceTheBucketIsBack(t *testing.T) {
 			t.Cleanup(func() { must(t, n.Close()) })
 			return n
 		}
-		master := start(18, replication.Options{Name: "a", Listen: "127.0.0.1:0", Acks: 1})
+		master := start(18, replication.Options{Name: "a", Listen: testport.Address(t), Acks: 1})
 		address := master.Replication().Address().String()
 		slave := start(10, replication.Options{Name: "b", Master: replication.At(address)})
 		o.Store = master.Store()

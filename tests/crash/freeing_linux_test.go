@@ -16,6 +16,7 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
@@ -328,7 +329,7 @@ func TestTrimFreesAMasterAndASlaveThatAreBothFull(t *testing.T) {
 		if row.isMasterLarger {
 			size++
 		}
-		master, leader := start(size, replication.Options{Name: "a", Listen: "127.0.0.1:0", Acks: row.acks})
+		master, leader := start(size, replication.Options{Name: "a", Listen: testport.Address(t), Acks: row.acks})
 		slave, _ := start(8, replication.Options{Name: "b", Master: replication.At(leader.Address().String())})
 		must(t, leader.WaitForSlaves(t.Context()))
 		master.put(queues, 30, 100)

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -85,13 +85,12 @@ func (m member) appendHeld(t *testing.T, id int32, from int64, stop func(held in
 func TestMasterRecoversFromSlaveAfterPowerCut(t *testing.T) {
 	t.Parallel()
 	d := newDisk(t, 96)
-	var address atomic.Value
-	o := replication.Options{Name: "master", Listen: "127.0.0.1:0", Acks: 1}
+	o := replication.Options{Name: "master", Listen: testport.Address(t), Acks: 1}
 	master := join(t, filepath.Join(d.dir, "store"), o)
 	waitfor.Call(t, "a ready master", master.node.Ready)
-	address.Store(master.node.Address().String())
 	slaveDir := t.TempDir()
-	slave := join(t, slaveDir, replication.Options{Name: "slave", Listen: "127.0.0.1:0", Master: func() string { return address.Load().(string) }})
+	follows := replication.Options{Name: "slave", Listen: testport.Address(t), Master: replication.At(o.Listen)}
+	slave := join(t, slaveDir, follows)
 	waitfor.State(t, "an eligible slave", func() ([]replication.Slave, bool) {
 		all := master.node.Status().Slaves
 		return all, len(all) == 1 && all[0].Eligible
@@ -110,12 +109,12 @@ func TestMasterRecoversFromSlaveAfterPowerCut(t *testing.T) {
 	end := master.Replica().Ends().Written
 	must(t, master.leave())
 
+	testport.AwaitClosed(t, o.Listen)
 	master = join(t, filepath.Join(disktest.Mount(t, image), "store"), o)
 	t.Logf("%d of %d bytes were lost", end-master.Replica().Ends().Written, end)
 	if master.Replica().Ends().Written == end {
 		t.Error("the power cut lost nothing, so that this test proves nothing")
 	}
-	address.Store(master.node.Address().String())
 	waitfor.Call(t, "a ready master", master.node.Ready)
 	for _, some := range acks {
 		all = append(all, some...)
@@ -134,7 +133,7 @@ func TestMasterRecoversFromSlaveAfterPowerCut(t *testing.T) {
 func TestSlaveResumesAfterPowerCutAndFullDisk(t *testing.T) {
 	t.Parallel()
 	d := newDisk(t, 48)
-	master := join(t, t.TempDir(), replication.Options{Name: "master", Listen: "127.0.0.1:0"})
+	master := join(t, t.TempDir(), replication.Options{Name: "master", Listen: testport.Address(t)})
 	waitfor.Call(t, "a ready master", master.node.Ready)
 	o := replication.Options{Name: "slave", Master: replication.At(master.node.Address().String())}
 	slave := join(t, filepath.Join(d.dir, "store"), o)
@@ -184,7 +183,8 @@ func TestSlaveWithFailingDiskLeavesSync(t *testing.T) {
 			ctx := context.Background()
 			d := newDisk(t, 96)
 			d.bypassPageCache(t)
-			master := join(t, t.TempDir(), replication.Options{Name: "master", Listen: "127.0.0.1:0", Acks: 1, AckFlushed: true})
+			leads := replication.Options{Name: "master", Listen: testport.Address(t), Acks: 1, AckFlushed: true}
+			master := join(t, t.TempDir(), leads)
 			waitfor.Call(t, "a ready master", master.node.Ready)
 			p := plan{Dir: filepath.Join(d.dir, "store"), Flushed: flushed}
 			o := replication.Options{Name: "slave", Master: replication.At(master.node.Address().String())}

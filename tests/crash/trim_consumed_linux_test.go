@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
@@ -65,7 +66,7 @@ func TestConsumedMessagesFreeAFullSlave(t *testing.T) {
 		t.Cleanup(func() { must(t, n.Close()) })
 		return c, n
 	}
-	master, leader := start(9, replication.Options{Name: "a", Listen: "127.0.0.1:0", Acks: 1})
+	master, leader := start(9, replication.Options{Name: "a", Listen: testport.Address(t), Acks: 1})
 	slave, _ := start(8, replication.Options{Name: "b", Master: replication.At(leader.Address().String())})
 	must(t, leader.WaitForSlaves(t.Context()))
 	master.put(queues, 10, 100)

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -24,8 +25,7 @@ type lossyRelay struct {
 }
 
 func newLossyRelay(t testing.TB, target string) *lossyRelay {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	l := testport.Listen(t)
 	r := &lossyRelay{address: l.Addr().String()}
 	r.target.Store(&target)
 	var running sync.WaitGroup

@@ -3,7 +3,6 @@ package interop
 import (
 	"context"
 	"fmt"
-	"net"
 	"os"
 	"sync"
 	"testing"
@@ -18,6 +17,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -42,8 +42,7 @@ func must(t testing.TB, err error) {
 
 // named starts a name service and returns its address.
 func named(t testing.TB) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	l := testport.Listen(t)
 	s := nameservice.NewServer(remoting.Options{})
 	served := make(chan error)
 	go func() { served <- s.Serve(l) }()

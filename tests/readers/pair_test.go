@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -73,7 +72,8 @@ func newPair(t *testing.T) *pair {
 	p.now.Store(time.Now().UnixMilli())
 	p.options = warmlog.Options{
 		SegmentSize: segmentSize, QueueFileSize: 100 * 20, IndexEntries: 400,
-		Clock: func() time.Time { return time.UnixMilli(p.now.Load()) },
+		Clock:    func() time.Time { return time.UnixMilli(p.now.Load()) },
+		LockWait: time.Minute, // child processes of parallel tests inherit the lock until their exec
 	}
 	t.Cleanup(p.close)
 	return p
@@ -94,6 +94,7 @@ func (p *pair) close() {
 func (p *pair) openMaster() {
 	t, m := p.t, p.master
 	t.Helper()
+	testport.AwaitClosed(t, p.address)
 	if p.isBroker {
 		p.openBroker(m, broker.Options{HA: p.address})
 		waitfor.Call(t, "a ready master", m.broker.Node().Ready)
@@ -111,9 +112,9 @@ func (p *pair) openSlave() {
 	p.t.Helper()
 	master := replication.At(p.address)
 	if p.isBroker {
-		p.openBroker(p.slave, broker.Options{ID: 1, HA: "127.0.0.1:0", Master: master})
+		p.openBroker(p.slave, broker.Options{ID: 1, HA: testport.Address(p.t), Master: master})
 	} else {
-		p.openNode(p.slave, "slave", replication.Options{Listen: "127.0.0.1:0", Master: master})
+		p.openNode(p.slave, "slave", replication.Options{Listen: testport.Address(p.t), Master: master})
 	}
 	if p.master.store != nil {
 		p.pad(0)
@@ -124,32 +125,18 @@ func (p *pair) openSlave() {
 func (p *pair) openNode(at *place, name string, r replication.Options) {
 	p.t.Helper()
 	o := node.Options{ClientAddress: name, Store: p.options, Replication: r}
-	p.onceFree(func() (err error) {
-		at.node, err = node.Open(p.t.Context(), at.dir, o)
-		return err
-	})
-	at.store = at.node.Store()
-}
-
-// onceFree repeats open while its port or its lock is in use. The child process of a parallel test inherits both until
-// its exec.
-func (p *pair) onceFree(open func() error) {
-	p.t.Helper()
 	var err error
-	waitfor.True(p.t, "the port and the lock", func() bool {
-		err = open()
-		return !errors.Is(err, syscall.EADDRINUSE) && !errors.Is(err, warmlog.ErrInUse)
-	})
+	at.node, err = node.Open(p.t.Context(), at.dir, o)
 	must(p.t, err)
+	at.store = at.node.Store()
 }
 
 func (p *pair) openBroker(at *place, o broker.Options) {
 	p.t.Helper()
-	o.Dir, o.Name, o.Listen, o.Store = at.dir, "broker-a", "127.0.0.1:0", p.options
-	p.onceFree(func() (err error) {
-		at.broker, err = broker.Open(p.t.Context(), o)
-		return err
-	})
+	o.Dir, o.Name, o.Listen, o.Store = at.dir, "broker-a", testport.BrokerAddress(p.t), p.options
+	var err error
+	at.broker, err = broker.Open(p.t.Context(), o)
+	must(p.t, err)
 	conn, err := remoting.Dial(context.Background(), at.broker.Address(), remoting.Options{})
 	must(p.t, err)
 	at.store, at.conn = at.broker.Store(), conn

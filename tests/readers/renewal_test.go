@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -67,7 +68,7 @@ func TestRepairRenewsTrimPointsAndKeys(t *testing.T) {
 			p.openMaster()
 			late := &place{dir: p.t.TempDir()}
 			p.t.Cleanup(func() { late.close(p.t) })
-			p.openNode(late, "late", replication.Options{Listen: "127.0.0.1:0", Master: replication.At(p.address)})
+			p.openNode(late, "late", replication.Options{Listen: testport.Address(t), Master: replication.At(p.address)})
 			_, end := p.master.store.Bounds()
 			waitfor.AtLeast(p.t, "the copy", end, func() int64 { return late.store.Stats().Dispatched })
 			return late

@@ -2,12 +2,12 @@ package clients
 
 import (
 	"fmt"
-	"net"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -15,10 +15,7 @@ import (
 // client of that connection is notified.
 func connect(t *testing.T) (*remoting.Request, <-chan string) {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := testport.Listen(t)
 	requests := make(chan *remoting.Request, 1)
 	server := remoting.NewServer(remoting.Options{Handler: func(r *remoting.Request) { requests <- r.Keep() }})
 	go func() { _ = server.Serve(l) }()

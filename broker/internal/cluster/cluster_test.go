@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog/internal/node/lifecycle"
 	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
@@ -37,7 +38,7 @@ func start(t *testing.T, id int64, master *Cluster, changes ...func(*Options)) *
 	c = New(o)
 	options := lifecycle.Options{ClientAddress: c.o.Address, Received: c.Receive, Collect: c.CollectOffsets}
 	options.Store.SegmentSize = 1 << 20
-	options.Replication = replication.Options{Name: router.BrokerName(id), Listen: "127.0.0.1:0"}
+	options.Replication = replication.Options{Name: router.BrokerName(id), Listen: testport.Address(t)}
 	if master != nil {
 		options.Replication.Master = replication.At(master.replication.Address().String())
 	}

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"log/slog"
-	"net"
 	"strings"
 	"sync"
 	"testing"
@@ -35,8 +34,7 @@ func (l *lockedLog) since(length int) string {
 // The former master has another id at the name server than among the nodes.
 func TestFormerMasterIsNotTakenForRocketMQ(t *testing.T) {
 	names := nameservice.NewServer(remoting.Options{})
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	storetest.Must(t, err)
+	l := testport.Listen(t)
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = names.Serve(l) }) // until Close
 	t.Cleanup(func() {

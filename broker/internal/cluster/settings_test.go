@@ -22,6 +22,7 @@ import (
 	"github.com/warmlog/warmlog/internal/store/statelog"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
@@ -62,7 +63,7 @@ func openRecorder(t *testing.T, dir string, id int64, master *recorder, adjust f
 	})
 	options := lifecycle.Options{ClientAddress: r.o.Address, Received: r.Receive, AddsStates: true}
 	options.Store.SegmentSize = 1 << 20
-	options.Replication = replication.Options{Name: router.BrokerName(id), Listen: "127.0.0.1:0"}
+	options.Replication = replication.Options{Name: router.BrokerName(id), Listen: testport.Address(t)}
 	if master != nil {
 		options.Replication.Master = replication.At(master.replication.Address().String())
 	}

@@ -2,7 +2,6 @@ package forward
 
 import (
 	"context"
-	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/long"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"go.uber.org/goleak"
 )
@@ -44,8 +44,7 @@ type broker struct {
 
 // start starts a broker without a master. Its timeouts are never reached, unless change shortens them.
 func start(t testing.TB, change ...func(*Options)) *broker {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	l := testport.Listen(t)
 	b := &broker{t: t, self: Master{Address: l.Addr().String(), Token: "token of " + l.Addr().String()}}
 	b.master.Store(&Master{})
 	o := Options{
@@ -319,8 +318,7 @@ func TestProofIsValidForOneConnectionAndSide(t *testing.T) {
 }
 
 func TestNoWriteGoesToAServerWithoutTheToken(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	l := testport.Listen(t)
 	other := remoting.NewServer(remoting.Options{Handler: func(r *remoting.Request) {
 		_ = r.Ticket().Answer(&remoting.Command{Fields: r.Fields})
 	}})

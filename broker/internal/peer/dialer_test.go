@@ -2,11 +2,11 @@ package peer
 
 import (
 	"crypto/tls"
-	"net"
 	"sync/atomic"
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 )
 
 func TestTLSIsUsedWhereEitherEndRequiresIt(t *testing.T) {
@@ -31,10 +31,7 @@ func TestTLSIsUsedWhereEitherEndRequiresIt(t *testing.T) {
 			}
 			_ = r.Ticket().Answer(&remoting.Command{})
 		}})
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
+		l := testport.Listen(t)
 		go func() { _ = s.Serve(l) }() // until Close
 		d := Dialer{TLS: row.own}
 		for range 2 {

@@ -1,12 +1,12 @@
 package transaction
 
 import (
-	"net"
 	"testing"
 	"time"
 
 	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
@@ -33,8 +33,7 @@ func (f *fixture) joinProducer(group string) *producer {
 		case <-t.Context().Done():
 		}
 	}})
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	l := testport.Listen(t)
 	go func() { _ = s.Serve(l) }() // until Close
 	t.Cleanup(s.Close)
 	conn, err := remoting.Dial(t.Context(), l.Addr().String(), remoting.Options{Handler: func(r *remoting.Request) {

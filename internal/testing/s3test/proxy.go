@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/warmlog/warmlog/internal/testing/testport"
 )
 
 // Proxy forwards HTTP/1 to a server. It copies answers without parsing them, so that it takes little from a benchmark.
@@ -32,8 +34,7 @@ type Proxy struct {
 // NewProxy starts a proxy that delays each request to an endpoint. It ends with the test.
 func NewProxy(t testing.TB, endpoint string, delay time.Duration) *Proxy {
 	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	listener := testport.Listen(t)
 	p := &Proxy{
 		Endpoint: "http://" + listener.Addr().String(), server: strings.TrimPrefix(endpoint, "http://"), delay: delay,
 	}
