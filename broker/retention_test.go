@@ -14,7 +14,6 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
-	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
@@ -190,12 +189,9 @@ func TestPoppedMessageIsKeptWithoutSavedProgress(t *testing.T) {
 }
 
 func TestSendBackIsAcceptedAboveRefuseAbove(t *testing.T) {
-	o := broker.Options{Dir: tempdir.OnDisk(t), DelayLevels: []time.Duration{time.Hour}}
+	o := broker.Options{Dir: t.TempDir(), DelayLevels: []time.Duration{time.Hour}}
 	hours := hourClock(&o)
 	b := open(t, o)
-	if used, all, _ := b.Store().Disk(); used < all/25 {
-		t.Skip("needs a file system that is at least 4 % full")
-	}
 	c := connect(t, b)
 	sent := c.send("Orders", 0, "failed")
 	must(t, b.Store().SetRetention(warmlog.Retention{RefuseAbove: 1}))

@@ -160,9 +160,6 @@ func TestLagSeriesAreBounded(t *testing.T) {
 
 func TestHealthFailsWhileAppendsAreRefused(t *testing.T) {
 	s := storetest.Create(t, t.TempDir(), warmlog.Options{Retention: warmlog.Retention{RefuseAbove: 1}})
-	if used, size, _ := s.Disk(); used < size/50 {
-		t.Skip("needs a file system that is at least 2 % full")
-	}
 	storetest.Await(t, "the disk limit", func() bool { return s.Health() != nil })
 	h := metrics.Handler(s)
 	if code, text := get(h, "/healthz"); code != http.StatusServiceUnavailable || !strings.Contains(text, warmlog.DiskFull) {

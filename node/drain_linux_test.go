@@ -16,7 +16,6 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
-	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
@@ -275,7 +274,6 @@ func TestMasterAboveItsLimitRecognizesTheDuplicatesOfManyCallers(t *testing.T) {
 		m.options.Store.Deduplication.Window = time.Hour
 		m.options.Replication.Acks = 1
 	})
-	m.dir = tempdir.OnDisk(t)
 	m.open()
 	slave.open()
 	waitfor.Call(t, "the master", m.Ready)

@@ -150,7 +150,7 @@ func TestTakeOverLearnsAcksFromOthers(t *testing.T) {
 		g := startMixedGroup(t, 2, 0)
 		master, slave := g.members[0], g.members[1]
 		master.kill()
-		master.dir, master.options.Acks = g.tempDir(), 0
+		master.dir, master.options.Acks = g.t.TempDir(), 0
 		master.start()
 		g.converge(g.members...)
 		slave.kill()

@@ -20,7 +20,7 @@ func TestMasterWithNewDiskWaitsForEachReplica(t *testing.T) {
 		g.converge(a, c)
 		c.stop()
 		a.stop()
-		a.dir = g.tempDir()
+		a.dir = g.t.TempDir()
 		b.start()
 		a.start()
 		time.Sleep(3 * defaultDeadAfter)

@@ -52,7 +52,7 @@ func TestSlowCopyOfAStartingMasterNeedsOneConnection(t *testing.T) {
 		master.kill()
 		slave.options.Master, slave.options.Rate = replication.At(""), 100<<10
 		slave.start()
-		master.dir = g.tempDir()
+		master.dir = g.t.TempDir()
 		master.start()
 		end := slave.node.Status().Written
 		g.await("the start of the copy", func() bool { return master.node.Status().Incomplete == end })
@@ -93,7 +93,7 @@ func TestSlaveStaysConnectedWhileItsMasterCopies(t *testing.T) {
 		end := slave.node.Status().Written
 		master.kill()
 		slave.setPath(master, memnet.Fault{Rate: 10 << 10})
-		master.dir = g.tempDir()
+		master.dir = g.t.TempDir()
 		master.start()
 		g.await("the start of the copy", func() bool { return master.node.Status().Incomplete == end })
 		g.await("a waiting slave", func() bool { return strings.HasPrefix(slave.node.Status().State, "waits until") })

@@ -13,7 +13,6 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/testing/memlease"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
-	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -168,7 +167,6 @@ func TestRestartedMachinesCanLead(t *testing.T) {
 func TestLeaderWithFullDiskHandsOver(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := newElected(t)
-		c.dir = tempdir.OnDisk(t)
 		full := storeOptions
 		full.Retention.RefuseAbove = 1 // percent of the disk, which is always fuller
 		c.store, c.ttl = full, shortTTL

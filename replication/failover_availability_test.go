@@ -202,7 +202,6 @@ func TestMemberThatCannotStoreLeavesInSyncSet(t *testing.T) {
 func TestGroupWithFullDisksHasLeader(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		o := leasedGroups["three members"]
-		o.fillsDisks = true
 		g := startGroup(t, o)
 		for _, m := range g.members {
 			m.fillDisk()

@@ -64,7 +64,6 @@ func newRandomRun(t *testing.T) *randomRun {
 		ttl:        oneOf(random, 0, 0, 3*time.Second, defaultTTL),
 		deadAfter:  oneOf(random, 2*time.Second, defaultDeadAfter),
 		durability: oneOf(random, warmlog.Written, warmlog.Written, warmlog.Written, warmlog.Flushed),
-		fillsDisks: true,
 	}
 	o.acks = random.IntN(min(o.size, 3))
 	if o.ttl == 0 {

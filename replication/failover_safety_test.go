@@ -453,7 +453,7 @@ func TestSlaveThatHasLostItsStateFollowsOnceTheMasterIsSure(t *testing.T) {
 			absent.kill()
 			g.await("a master without that slave", func() bool { return len(master.node.Status().InSync) == 2 })
 			slave.kill()
-			slave.dir = g.tempDir()
+			slave.dir = g.t.TempDir()
 			slave.start()
 			if !slave.awaitRefusalOrWelcome() {
 				t.Fatal("the slave follows")

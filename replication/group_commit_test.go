@@ -254,7 +254,7 @@ func TestGroupsKeepConfirmedMessagesThroughFaults(t *testing.T) {
 	} {
 		for mode, ttl := range bothModes {
 			t.Run(name+"/"+mode, inBubble(func(t *testing.T) {
-				o := groupOptions{size: 3, acks: 1, ttl: ttl, fillsDisks: name == "full slave"}
+				o := groupOptions{size: 3, acks: 1, ttl: ttl}
 				g, master, slave := startLinked(t, o, shortLink)
 				var load sync.WaitGroup
 				load.Go(func() {

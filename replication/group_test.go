@@ -22,7 +22,6 @@ import (
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/memlease"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
-	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -44,7 +43,6 @@ type groupOptions struct {
 	acks       int
 	deadAfter  time.Duration
 	durability warmlog.Durability
-	fillsDisks bool // the test calls fillDisk, which an empty tmpfs would defeat
 
 	deduplication warmlog.Deduplication
 }
@@ -82,18 +80,10 @@ type machine struct {
 	serving atomic.Pointer[warmlog.Store] // nil: producers cannot reach the machine
 }
 
-// tempDir returns a new directory in the file system of the members.
-func (g *group) tempDir() string {
-	if g.fillsDisks {
-		return tempdir.OnDisk(g.t)
-	}
-	return g.t.TempDir()
-}
-
 // newGroup returns a group whose members are down. They are named a, b and so on, and a is the first master.
 func newGroup(t *testing.T, o groupOptions) *group {
 	g := &group{groupOptions: o, t: t, network: memnet.New(latency), leases: memlease.NewServer()}
-	root := g.tempDir()
+	root := g.t.TempDir()
 	for i := range o.size {
 		name := string(rune('a' + i))
 		m := &machine{g: g, name: name, ip: netip.AddrFrom4([4]byte{10, 0, 0, byte(1 + i)})}
@@ -318,7 +308,7 @@ func (m *machine) restore(snapshot string) {
 	t := m.g.t
 	t.Helper()
 	m.note("restore")
-	copied := filepath.Join(m.g.tempDir(), "copy") // while the old files exist, so that the inodes differ
+	copied := filepath.Join(m.g.t.TempDir(), "copy") // while the old files exist, so that the inodes differ
 	copyFiles(t, copied, snapshot)
 	must(t, errors.Join(os.RemoveAll(m.dir), os.Rename(copied, m.dir)))
 }

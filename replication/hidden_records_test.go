@@ -35,7 +35,7 @@ func TestCopyHidesUnconfirmedCorruptRecord(t *testing.T) {
 		storetest.FlipInLog(t, slave.dir, slave.store.SegmentSize(), 90) // in the body
 		slave.connect()
 
-		master.dir, master.options.Acks = g.tempDir(), 2
+		master.dir, master.options.Acks = g.t.TempDir(), 2
 		master.start()
 		waitfor.Call(t, "the master", master.node.Ready)
 		if s := master.node.Status(); s.Visible != 0 || s.Written == 0 {

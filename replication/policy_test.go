@@ -20,7 +20,7 @@ func TestNewSlaveSavesTheTermAndPolicyOfItsMaster(t *testing.T) {
 		master, slave := g.members[0], g.members[1]
 		slave.stop()
 		master.setAcks(1)
-		slave.dir = g.tempDir()
+		slave.dir = g.t.TempDir()
 		slave.start()
 		g.converge(master, slave)
 		if got, want := slave.savedState(), master.savedState(); got.Term != want.Term || got.Policy != want.Policy {

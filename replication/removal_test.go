@@ -84,7 +84,7 @@ func TestMasterWithNewDiskDoesNotWaitForARemovedReplica(t *testing.T) {
 		c.stop()
 		must(t, a.remove("c"))
 		a.stop()
-		a.dir = g.tempDir()
+		a.dir = g.t.TempDir()
 		a.start()
 		g.converge(a, b)
 	})

@@ -47,7 +47,7 @@ func (m *machine) trimJobs() {
 
 // leaveTrimmed returns a group whose third member has missed trimmed segments. No segment has a live record.
 func leaveTrimmed(t *testing.T, ttl time.Duration) (master, standby, absent *machine) {
-	g := newGroup(t, groupOptions{size: 3, acks: 1, ttl: ttl, fillsDisks: true})
+	g := newGroup(t, groupOptions{size: 3, acks: 1, ttl: ttl})
 	for _, m := range g.members {
 		m.start()
 	}

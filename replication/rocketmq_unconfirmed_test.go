@@ -63,7 +63,7 @@ func TestRocketMQSlaveWaitsForAStartingMaster(t *testing.T) {
 		end := slave.node.Status().Written
 		slave.setPath(master, memnet.Fault{Rate: 100 << 10})
 		master.kill()
-		master.dir = g.tempDir()
+		master.dir = g.t.TempDir()
 		master.start()
 		g.await("the start of the copy", func() bool { return master.node.Status().Incomplete == end })
 		if got := endBeforeHeartbeat(t, master.askAsRocketMQSlave(end)); got != end {

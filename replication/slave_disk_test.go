@@ -174,7 +174,7 @@ func TestSlaveThatHadToSyncLeadsAfterAPowerCutOfAll(t *testing.T) {
 // No further record follows the one that has found no space.
 func TestSlaveCopiesTheRefusedRecordOnceItsDiskHasSpace(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		g := startGroup(t, groupOptions{size: 2, fillsDisks: true})
+		g := startGroup(t, groupOptions{size: 2})
 		master, slave := g.members[0], g.members[1]
 		slave.fillDisk()
 		g.await("a full disk", func() bool { return errors.Is(slave.store.Replica().Writable(), warmlog.ErrNoSpace) })

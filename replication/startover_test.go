@@ -58,7 +58,7 @@ func readsEventsFrom(offset int64) func(string, int32) iter.Seq2[string, int64] 
 
 // newHistoryPair returns a master without Acks and its slave, which both have the segments 0 to 3.
 func newHistoryPair(t *testing.T, ofSlave warmlog.Retention) (master, slave *machine) {
-	g := newGroup(t, groupOptions{size: 2, fillsDisks: true})
+	g := newGroup(t, groupOptions{size: 2})
 	master, slave = g.members[0], g.members[1]
 	slave.limit(ofSlave)
 	g.startAll()
@@ -130,7 +130,7 @@ func TestHistoryIsAFaultUntilItIsArchived(t *testing.T) {
 		slave.wantKept(0, 1, 2, 3)
 
 		// The manual says how to read the files.
-		archive := layout.Store(master.g.tempDir())
+		archive := layout.Store(master.g.t.TempDir())
 		must(t, os.Mkdir(archive.CommitLog(), 0o700))
 		for i, path := range files {
 			must(t, os.Rename(path, filepath.Join(archive.CommitLog(), layout.FileName(int64(i)*groupSegment))))

@@ -9,10 +9,10 @@ import (
 // stateLosses take the state of replication. Each is prepared before a promotion, and happens later.
 var stateLosses = map[string]func(*machine) (lose func()){
 	"new disk": func(m *machine) func() {
-		return func() { m.dir = m.g.tempDir() }
+		return func() { m.dir = m.g.t.TempDir() }
 	},
 	"backup": func(m *machine) func() {
-		backup := m.g.tempDir() + "/backup"
+		backup := m.g.t.TempDir() + "/backup"
 		must(m.g.t, m.store.Snapshot(m.g.t.Context(), backup))
 		return func() { m.restore(backup) }
 	},
@@ -61,7 +61,7 @@ func TestPromotedMasterWithNewDiskWaitsForEachSlave(t *testing.T) {
 		g.confirm(5)
 		c.stop()
 		b.stop()
-		b.dir = g.tempDir()
+		b.dir = g.t.TempDir()
 		a.start()
 		b.start()
 		time.Sleep(longWait)
@@ -83,7 +83,7 @@ func TestPromotedMasterLosesItsDiskAfterAMove(t *testing.T) {
 		g.each((*machine).start)
 		g.converge(g.members...)
 		b.stop()
-		b.dir = g.tempDir()
+		b.dir = g.t.TempDir()
 		b.start()
 		g.converge(g.members...)
 	})
@@ -97,7 +97,7 @@ func TestGroupOfSlavesNamesTheRemedy(t *testing.T) {
 		must(t, b.promote(false))
 		g.converge(a, b)
 		b.stop()
-		b.dir, b.options.Name = g.tempDir(), "new"
+		b.dir, b.options.Name = g.t.TempDir(), "new"
 		b.start()
 		time.Sleep(longWait)
 		for _, m := range g.members {

@@ -75,7 +75,7 @@ func TestCopyHidesUnconfirmedRecords(t *testing.T) {
 		written := slave.node.Status().Written
 		master.kill()
 		slave.connect()
-		master.dir, master.options.Acks = g.tempDir(), 2
+		master.dir, master.options.Acks = g.t.TempDir(), 2
 		master.start()
 		master.wantVisible(confirmed)
 		if got := master.node.Status().Written; got != written || written == confirmed {

@@ -15,7 +15,6 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
-	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule"
@@ -98,10 +97,7 @@ func TestLevelSurvivesRetentionBeforeSchedulerIsOpen(t *testing.T) {
 		"MaxAge": {MaxAge: time.Minute}, "MaxBytes": smallLog.Retention, "DeleteAbove": {DeleteAbove: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n := startIn(t, tempdir.OnDisk(t), warmlog.Options{})
-			if used, all, _ := n.store.Disk(); limits.DeleteAbove > 0 && used < all/25 {
-				t.Skip("needs a file system that is at least 4 % full")
-			}
+			n := startIn(t, t.TempDir(), warmlog.Options{})
 			n.delay("due")
 			must(t, n.Close())
 			n.fill(30)

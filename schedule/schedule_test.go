@@ -243,10 +243,7 @@ func TestWaitingMessagesSurviveAge(t *testing.T) {
 }
 
 func TestWaitingMessagesDoNotBlockCleaningOfFullDisk(t *testing.T) {
-	n := startIn(t, tempdir.OnDisk(t), warmlog.Options{})
-	if used, all, _ := n.store.Disk(); used < all/25 {
-		t.Skip("needs a file system that is at least 4 % full")
-	}
+	n := startIn(t, t.TempDir(), warmlog.Options{})
 	n.at(5, "late")
 	n.fill(6)
 	must(t, n.store.SetRetention(warmlog.Retention{DeleteAbove: 1, RefuseAbove: 2}))

@@ -11,7 +11,6 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/broker/groupstate"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
-	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
@@ -175,7 +174,7 @@ func TestLoweringUntilInSyncEndsByItself(t *testing.T) {
 
 func TestStatusShowsConditions(t *testing.T) {
 	t.Parallel()
-	broker := lines[servingJSON](t, start(t, "serve", "--json", "--disk-limits=1,1,1", "--dir", tempdir.OnDisk(t),
+	broker := lines[servingJSON](t, start(t, "serve", "--json", "--disk-limits=1,1,1", "--dir", t.TempDir(),
 		"--listen", "127.0.0.1:0", "--ha", "127.0.0.1:0", "--name-service=").line())[0]
 	awaitStatus(t, broker, `\ncondition +disk-full: `)
 	if s := stateAfter(t, broker, "status"); s.Accepts {

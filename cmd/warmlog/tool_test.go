@@ -27,6 +27,7 @@ const asTool = "WARMLOG_TEST_AS_TOOL"
 
 func TestMain(m *testing.M) {
 	if os.Getenv(asTool) != "" {
+		tempdir.HalfFull()
 		main()
 	}
 	tempdir.InMemory()

@@ -14,7 +14,6 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
-	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule"
@@ -363,7 +362,7 @@ func TestUniqueKeyIsRefusedWhereItWouldNotProtect(t *testing.T) {
 // A duplicate needs no space. If its retry failed, the producer would take a stored message for a refused one.
 func TestDuplicateSucceedsAboveTheLimitOfDiskUse(t *testing.T) {
 	o, _ := deduplicating(getmessage.Master)
-	s := storetest.Create(t, tempdir.OnDisk(t), o)
+	s := storetest.Create(t, t.TempDir(), o)
 	first := wantNew(t, s, unique("first"))
 	must(t, s.SetRetention(warmlog.Retention{RefuseAbove: 1}))
 	storetest.Await(t, "the disk is above its limit", func() bool { return errors.Is(s.Health(), warmlog.ErrNoSpace) })

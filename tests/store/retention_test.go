@@ -20,7 +20,6 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
-	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -426,7 +425,7 @@ func TestSegmentSizeFollowsMaxBytes(t *testing.T) {
 
 // Limits change while the store is open. A group that has read one queue protects the others of the topic.
 func TestSetRetention(t *testing.T) {
-	s := storetest.Create(t, tempdir.OnDisk(t), warmlog.Options{})
+	s := storetest.Create(t, t.TempDir(), warmlog.Options{})
 	storetest.Append(t, s, "orders", 1, 0, 1)
 	storetest.Append(t, s, "orders", 0, 0, 1000)
 	if s.SetRetention(warmlog.Retention{KeepUnread: true}) == nil {

@@ -46,7 +46,7 @@ func isCephFUSE(fs *unix.Statfs_t) bool {
 }
 
 // FreesAtOnce reports whether a file system is known to count the space of a file as free when its removal returns.
-func FreesAtOnce(path string) bool { return magicOf(path) == unix.TMPFS_MAGIC }
+func FreesAtOnce(path string) bool { return magicOf(path) == unix.TMPFS_MAGIC || isSteady(path) }
 
 // MayStoreMapped reports whether a file may be written through a mapping. Otherwise it needs system calls, for one of
 // two reasons. Only Linux promises that [SyncData] covers such stores. And on a full btrfs, a store into a file of

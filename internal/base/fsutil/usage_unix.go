@@ -4,6 +4,7 @@ package fsutil
 
 import (
 	"os"
+	"slices"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -15,6 +16,24 @@ type Usage struct {
 	Used, All int64 // bytes, at most twice [Unlimited]
 }
 
+// SteadyDevices are file systems that count as half full, whatever they hold. Only a TestMain sets them, for the disks
+// that its tests share with other processes.
+var SteadyDevices []uint64
+
+func isSteady(path string) bool {
+	var st unix.Stat_t
+	return len(SteadyDevices) > 0 && unix.Stat(path, &st) == nil && slices.Contains(SteadyDevices, uint64(st.Dev))
+}
+
+// statUsage is statfs for the counts of free blocks and inodes.
+func statUsage(path string, fs *unix.Statfs_t) error {
+	err := unix.Statfs(path, fs)
+	if isSteady(path) {
+		fs.Bfree, fs.Bavail, fs.Ffree = fs.Blocks/2, fs.Blocks/2, fs.Files/2
+	}
+	return err
+}
+
 // DiskUsage returns the usage of the file system that has a directory. All is the space that an unprivileged user can
 // use, as RocketMQ counts it. The error of a missing directory is fs.ErrNotExist.
 func DiskUsage(dir string) (u Usage, err error) {
@@ -23,7 +42,7 @@ func DiskUsage(dir string) (u Usage, err error) {
 		return u, &os.PathError{Op: "stat", Path: dir, Err: err}
 	}
 	var fs unix.Statfs_t
-	if err := unix.Statfs(dir, &fs); err != nil {
+	if err := statUsage(dir, &fs); err != nil {
 		return u, &os.PathError{Op: "statfs", Path: dir, Err: err}
 	}
 	return usageOf(uint64(st.Dev), &fs), nil
@@ -64,7 +83,7 @@ const Unlimited = 1 << 60
 // Free returns the free bytes of the file system that has a path, or [Unlimited] if they are unknown.
 func Free(path string) int64 {
 	var fs unix.Statfs_t
-	if unix.Statfs(path, &fs) != nil {
+	if statUsage(path, &fs) != nil {
 		return Unlimited
 	}
 	return usageOf(0, &fs).Free()
@@ -82,7 +101,7 @@ func (u Usage) Free() int64 {
 // unknown, or if only the free blocks limit the number of files.
 func Inodes(path string) (free, all int64) {
 	var fs unix.Statfs_t
-	if unix.Statfs(path, &fs) != nil {
+	if statUsage(path, &fs) != nil {
 		return 0, 0
 	}
 	return inodesOf(&fs)

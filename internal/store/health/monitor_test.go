@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/commitlog"
-	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/testing/enginetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -146,12 +145,7 @@ func TestNoSpaceEndsWhenAsMuchFitsAgain(t *testing.T) {
 }
 
 func TestDiskConditionsFollowTheLimits(t *testing.T) {
-	m, log := newMonitor(t, nil)
-	usage, err := fsutil.DiskUsage(log.Paths.CommitLog())
-	enginetest.Must(t, err)
-	if usage.Used*50 < usage.All {
-		t.Skip("needs a file system that is 2 % full")
-	}
+	m, _ := newMonitor(t, nil)
 	ctx, cancel := context.WithCancel(t.Context())
 	low := health.DiskLimits{WarnAbove: 1, DeleteAbove: 1, RefuseAbove: 1, Interval: time.Hour}
 	waitfor.Return(t, "a report of excess", func() { m.MeasureLoop(ctx, fixed(low), cancel) })

@@ -1,4 +1,4 @@
-// Package tempdir moves the temporary directories of tests to a tmpfs.
+// Package tempdir moves the temporary directories of tests to a tmpfs, and hides how full the machine is.
 //
 // Most tests create stores, sync them and delete them again. On a disk, the kernel takes more than half of their
 // processor time, and they wait for the device. An image of a disk in the tmpfs still has its own file system, page
@@ -8,19 +8,33 @@ package tempdir
 import (
 	"os"
 	"testing"
+
+	"github.com/warmlog/warmlog/internal/base/fsutil"
 )
 
 // disk is the directory of temporary files before InMemory.
 var disk = os.TempDir()
 
-// InMemory makes [testing.T.TempDir] use a tmpfs. TestMain calls it. It changes nothing if TMPDIR is set, or if the
-// machine has no tmpfs with enough space.
+// InMemory makes [testing.T.TempDir] use a tmpfs. TestMain calls it. It moves nothing if TMPDIR is set, or if the
+// machine has no tmpfs with enough space. It includes [HalfFull].
 func InMemory() {
+	defer HalfFull()
 	if os.Getenv("TMPDIR") != "" {
 		return
 	}
 	if dir, ok := tmpfs(); ok {
 		_ = os.Setenv("TMPDIR", dir) // fails only for an invalid name
+	}
+}
+
+// HalfFull makes the disks of [testing.T.TempDir] and [OnDisk] look half full to the stores of this process. TestMain
+// calls it. Their real level depends on the machine and on other tests. So a limit of 1 % is always exceeded, and the
+// default limits never are. A test that needs a level which follows its writes gets a disk from package disktest.
+func HalfFull() {
+	for _, dir := range []string{disk, os.TempDir()} {
+		if usage, err := fsutil.DiskUsage(dir); err == nil { // a missing directory fails the tests that use it
+			fsutil.SteadyDevices = append(fsutil.SteadyDevices, usage.Device)
+		}
 	}
 }
 

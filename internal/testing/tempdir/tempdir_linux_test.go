@@ -1,9 +1,14 @@
 package tempdir
 
 import (
+	"errors"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/testing/disktest"
 )
 
 func TestOnlyRunsWithoutTMPDIRMove(t *testing.T) {
@@ -30,5 +35,34 @@ func TestOnDiskStaysAndIsRemoved(t *testing.T) {
 	})
 	if _, err := os.Stat(dir); !os.IsNotExist(err) {
 		t.Errorf("%s is left: %v", dir, err)
+	}
+}
+
+// fill writes a file of 1 MiB, and returns the usage of its disk before and after.
+func fill(t *testing.T, dir string) (before, after fsutil.Usage) {
+	before, err := fsutil.DiskUsage(dir)
+	err = errors.Join(err, os.WriteFile(filepath.Join(dir, "filler"), make([]byte, 1<<20), 0o600))
+	after, lastErr := fsutil.DiskUsage(dir)
+	if err := errors.Join(err, lastErr); err != nil {
+		t.Fatal(err)
+	}
+	return before, after
+}
+
+func TestSharedDisksStayHalfFull(t *testing.T) {
+	t.Setenv("TMPDIR", "")
+	InMemory()
+	for _, dir := range []string{t.TempDir(), OnDisk(t)} {
+		before, after := fill(t, dir)
+		if before != after || after.Used*100/after.All != 50 || fsutil.Free(dir) != after.Free() {
+			t.Errorf("%s: %+v, then %+v with %d free bytes", dir, before, after, fsutil.Free(dir))
+		}
+	}
+}
+
+func TestOwnDiskHasItsRealLevel(t *testing.T) {
+	HalfFull()
+	if before, after := fill(t, disktest.Tmpfs.New(t, 8)); after.Used-before.Used != 1<<20 {
+		t.Errorf("%+v, then %+v", before, after)
 	}
 }
