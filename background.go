@@ -9,6 +9,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/store/archiver"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/pagecache"
 )
 
@@ -29,7 +30,12 @@ func (s *Store) startLoops() {
 		if s.recovered.End > 0 && (s.retention.Limits().DeletesAnything() || s.view.MayHaveRemoved()) {
 			s.retention.Wake()
 		}
-		s.done.Go(func() { s.retention.RetentionLoop(ctx) })
+		s.done.Go(func() {
+			if parts.SetupOf(&s.options).ManualRetention {
+				<-ctx.Done() // the loop then only saves its state
+			}
+			s.retention.RetentionLoop(ctx)
+		})
 		writable := archiver.Parts{Retention: s.retention, Timeline: s.timeline, Repairer: s.repairer}
 		s.done.Go(func() { s.archiver.WriteLoop(ctx, writable) })
 	}

@@ -22,6 +22,7 @@ func newArchivedPair(t *testing.T) (*unevenPair, *buckettest.Bucket) {
 	bucket := buckettest.New(t)
 	archives := func(o *broker.Options) {
 		o.Store.Retention, o.Store.Archive.Bucket = warmlog.Retention{MaxBytes: 2 << 20, Interval: time.Hour}, bucket
+		o.Store = storetest.ManualRetention(o.Store)
 	}
 	p := openUnevenPair(t, archives, false, archives)
 	waitfor.True(t, "the deletion at the slave", func() bool { return isTrimmed(t, p.slave) })
@@ -120,7 +121,8 @@ func TestUserGetsAnOlderMessageByItsOffset(t *testing.T) {
 	storetest.Each(t, map[string]bool{"archive": true, "slave": false}, func(t *testing.T, archives bool) {
 		g := &group{t: t}
 		o := secured(t, g.options(t.TempDir(), 0))
-		o.Store.Retention = warmlog.Retention{MaxBytes: 2 << 20, Interval: time.Hour}
+		o.Store.Retention = warmlog.Retention{MaxBytes: 2 << 20}
+		o.Store = storetest.ManualRetention(o.Store)
 		if archives {
 			o.Store.Archive.Bucket = buckettest.New(t)
 		}

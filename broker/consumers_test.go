@@ -9,6 +9,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -63,7 +64,8 @@ func TestStartOffsetOfNewGroup(t *testing.T) {
 	var lost []warmlog.Unread
 	var o broker.Options
 	o.Store.Memory.Bytes = 1 << 20
-	o.Store.Retention = warmlog.Retention{MaxBytes: 2 << 20, Interval: time.Hour} // only Retain deletes
+	o.Store.Retention = warmlog.Retention{MaxBytes: 2 << 20}
+	o.Store = storetest.ManualRetention(o.Store)
 	o.Store.Events.Expiring = func(e warmlog.Expired) { lost = append(lost, e.Unread...) }
 	b := open(t, o)
 	c := connect(t, b)

@@ -15,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/testing/long"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
@@ -184,7 +185,8 @@ func TestDelayedMessagesAfterFailover(t *testing.T) {
 func TestDelayedMessagesWithChangedLevels(t *testing.T) {
 	const messages = 60
 	o := broker.Options{Dir: t.TempDir(), DelayLevels: []time.Duration{time.Hour, time.Hour, time.Hour}}
-	o.Store.Retention = warmlog.Retention{MaxBytes: 2 << 20, Interval: time.Hour} // only Retain deletes
+	o.Store.Retention = warmlog.Retention{MaxBytes: 2 << 20}
+	o.Store = storetest.ManualRetention(o.Store)
 	b := begin(t, o)
 	c := connect(t, b)
 	for i := range messages {
@@ -200,7 +202,6 @@ func TestDelayedMessagesWithChangedLevels(t *testing.T) {
 	must(t, b.Close())
 
 	o.DelayLevels = []time.Duration{time.Millisecond}
-	o.Store.Retention = warmlog.Retention{} // its first run could follow the first deliveries
 	b = open(t, o)
 	var got []string
 	for _, body := range delivered(t, b, 3, messages) {

@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/pagecache"
 	"github.com/warmlog/warmlog/replication"
@@ -82,7 +83,8 @@ func TestConsumerIsNotSentBelowStartOfSlave(t *testing.T) {
 	t.Parallel()
 	b := newBacklog(t)
 	o := b.options(t.TempDir(), 1)
-	o.Store.Retention = warmlog.Retention{MaxBytes: 2 << 20, Interval: time.Hour} // only Retain deletes
+	o.Store.Retention = warmlog.Retention{MaxBytes: 2 << 20}
+	o.Store = storetest.ManualRetention(o.Store)
 	slave := b.addSlave(o)
 	_, err := slave.Store().Retain(t.Context())
 	must(t, err)

@@ -9,6 +9,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/node/router"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -32,7 +33,8 @@ func openUnevenPair(
 ) *unevenPair {
 	g, p := &group{t: t}, &unevenPair{}
 	o := g.options(t.TempDir(), 0)
-	o.Store.Retention = warmlog.Retention{MaxBytes: 2 << 20, Interval: time.Hour}
+	o.Store.Retention = warmlog.Retention{MaxBytes: 2 << 20}
+	o.Store = storetest.ManualRetention(o.Store)
 	o.Logger = slog.New(slog.NewTextHandler(&p.log, nil))
 	ofMaster(&o)
 	master := open(t, o)

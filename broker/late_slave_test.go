@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
@@ -45,7 +46,8 @@ func TestPromotedLateSlaveContinuesLikeItsMaster(t *testing.T) {
 				o := g.options("", id)
 				o.DelayLevels = []time.Duration{time.Hour, 1000 * time.Hour}
 				o.Transactions.Timeout = 10000 * time.Hour
-				o.Store.Retention = warmlog.Retention{MaxAge: time.Hour, Interval: time.Hour}
+				o.Store.Retention = warmlog.Retention{MaxAge: time.Hour}
+				o.Store = storetest.ManualRetention(o.Store)
 				o.Store.Clock = func() time.Time { return time.Now().Add(time.Duration(hours.Load()) * time.Hour) }
 				return o
 			}

@@ -16,6 +16,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
@@ -246,7 +247,8 @@ func TestRetentionKeepsPoppedMessages(t *testing.T) {
 	t.Parallel()
 	var o broker.Options
 	hours := hourClock(&o)
-	o.Store.Retention = warmlog.Retention{MaxBytes: 2 << 20, KeepUnread: true, Interval: time.Hour}
+	o.Store.Retention = warmlog.Retention{MaxBytes: 2 << 20, KeepUnread: true}
+	o.Store = storetest.ManualRetention(o.Store)
 	b := open(t, o)
 	c := connect(t, b)
 	first := func() int64 {

@@ -224,7 +224,8 @@ func TestPullBelowMinimumOfSlave(t *testing.T) {
 	g, ctx := &group{t: t}, context.Background()
 	master := g.begin(t.TempDir(), 0)
 	o := g.options(t.TempDir(), 1)
-	o.Store.Retention = warmlog.Retention{MaxBytes: 2 << 20, Interval: time.Hour} // only Retain deletes
+	o.Store.Retention = warmlog.Retention{MaxBytes: 2 << 20}
+	o.Store = storetest.ManualRetention(o.Store)
 	slave := begin(t, o)
 	defer func() { must(t, slave.Close()) }()
 	c, there := connect(t, master), connect(t, slave)

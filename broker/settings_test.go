@@ -16,6 +16,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/store/work"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
@@ -321,7 +322,8 @@ func TestUnconfirmedDeletionWaitsForItsConfirmation(t *testing.T) {
 func TestSettingsOutlastTheirRecords(t *testing.T) {
 	t.Parallel()
 	m := newMembers(t, func(o *broker.Options) {
-		o.Store.Retention = warmlog.Retention{MaxBytes: 2 << 20, Interval: time.Hour}
+		o.Store.Retention = warmlog.Retention{MaxBytes: 2 << 20}
+		o.Store = storetest.ManualRetention(o.Store)
 	})
 	at, _ := m.start(0, 0), m.start(1, 1)
 	follows(t, m.running[1], m.running[0])
@@ -344,7 +346,8 @@ func TestSettingsOutlastTheirRecords(t *testing.T) {
 func TestRecordsOfSettingsStayUntilTheTablesAreSaved(t *testing.T) {
 	t.Parallel()
 	o := broker.Options{Dir: t.TempDir(), Acks: 1}
-	o.Store.Retention = warmlog.Retention{MaxAge: time.Hour, Interval: time.Hour}
+	o.Store.Retention = warmlog.Retention{MaxAge: time.Hour}
+	o.Store = storetest.ManualRetention(o.Store)
 	hours := hourClock(&o)
 	master := open(t, o)
 	open(t, broker.Options{ID: 1, Master: master.Node().Address().String})

@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -143,7 +144,8 @@ func TestNewGroupGetsTheLaterMessagesOfTheHistory(t *testing.T) {
 	const earlier, later, both, empty = 1, 2, 3, 4
 	g := &group{t: t}
 	o := withSmallMemory(g.options(t.TempDir(), 0))
-	o.Store.Retention = warmlog.Retention{MaxBytes: 2 << 20, Interval: time.Hour}
+	o.Store.Retention = warmlog.Retention{MaxBytes: 2 << 20}
+	o.Store = storetest.ManualRetention(o.Store)
 	master := open(t, o)
 	g.lead(master)
 	slave := open(t, g.options(t.TempDir(), 1))

@@ -39,9 +39,7 @@ func TestDeletionEndsAGroupWhoseSettingsAKillHasLost(t *testing.T) {
 func killAfterAJoin(t *testing.T, otherReaders map[string]int64) *broker.Broker {
 	var o broker.Options
 	o.Store.Retention = warmlog.Retention{TrimConsumed: []string{"Orders"}, Interval: time.Hour}
-	// The check at the start of a broker can come late, and would rightly trim before the new group joins.
-	o.Store.Retention.Readers = storetest.StuckAt("Orders", 0, map[string]int64{"export": 0})
-	b := open(t, o)
+	b := open(t, broker.Options{Store: storetest.ManualRetention(o.Store)})
 	c := connect(t, b)
 	for range 5 {
 		c.send("Orders", 0, "order")
@@ -55,7 +53,6 @@ func killAfterAJoin(t *testing.T, otherReaders map[string]int64) *broker.Broker 
 	o.Dir = storetest.CopyRunning(t, b.Store().Dir())
 	must(t, os.RemoveAll(filepath.Join(o.Dir, "config")))
 	must(t, os.Rename(before, filepath.Join(o.Dir, "config")))
-	o.Store.Retention.Readers = nil
 	if otherReaders != nil {
 		o.Store.Retention.Readers = storetest.StuckAt("Orders", 0, otherReaders)
 	}

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
 // Retention deletes messages that some groups have not consumed. The broker reports how many each group loses, by its
@@ -24,7 +24,8 @@ func TestRetentionReportsUnreadMessages(t *testing.T) {
 	lost := map[string]int64{}
 	var logged bytes.Buffer // the handler has a lock
 	o := broker.Options{Logger: slog.New(slog.NewTextHandler(&logged, nil))}
-	o.Store.Retention = warmlog.Retention{MaxBytes: 2 << 20, Interval: time.Hour} // only Retain deletes
+	o.Store.Retention = warmlog.Retention{MaxBytes: 2 << 20}
+	o.Store = storetest.ManualRetention(o.Store)
 	o.Store.Events.Expiring = func(e warmlog.Expired) {
 		mu.Lock()
 		defer mu.Unlock()

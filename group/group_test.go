@@ -45,7 +45,7 @@ type node struct {
 }
 
 func start(t testing.TB, store warmlog.Options, o group.Options) *node {
-	return startIn(t, t.TempDir(), store, o)
+	return startIn(t, t.TempDir(), storetest.ManualRetention(store), o)
 }
 
 func startIn(t testing.TB, dir string, store warmlog.Options, o group.Options) *node {

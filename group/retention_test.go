@@ -104,8 +104,6 @@ func TestDeletionOfUnacknowledgedMessagesIsReported(t *testing.T) {
 	n := start(t, warmlog.Options{Events: events}, group.Options{})
 	n.leaseInFirstSegment()
 	n.expire()
-	_, err := n.store.Retain(ctx) // waits for a run in the background
-	must(t, err)
 	if want := (warmlog.Unread{Group: "g", Topic: "jobs", Messages: 1}); len(unread) != 1 || unread[0] != want {
 		t.Errorf("reported %v, want %v", unread, want)
 	}

@@ -21,7 +21,7 @@ import (
 // free.
 func smallDisk(kind disktest.Kind) int64 { return 6 + kind.MinMegabytes()/25 }
 
-var smallFiles = warmlog.Options{SegmentSize: 256 << 10, QueueFileSize: 20_000}
+var smallFiles = storetest.ManualRetention(warmlog.Options{SegmentSize: 256 << 10, QueueFileSize: 20_000})
 
 // startOnSmallDisk returns a node with the recommended limits, which keep the group's messages.
 func startOnSmallDisk(t *testing.T, kind disktest.Kind, o group.Options) *node {
@@ -195,19 +195,10 @@ func TestExpiredLeasesNeedNoSpace(t *testing.T) {
 	mustDrain(t, n.Group, 0)
 }
 
-// readFillerUpTo tells retention the offset of a group that reads the messages of fill.
-func (n *node) readFillerUpTo(offset int64) {
-	limits := n.store.Retention()
-	limits.Readers = storetest.StuckAt("filler", 0, map[string]int64{"slow": offset})
-	must(n.t, n.store.SetRetention(limits))
-}
-
 // startWithDueDeadLetter returns a node on a full disk with a large job that has no attempt left, and the number of the
-// jobs after it. Some segments of another topic precede the job. A reader keeps them, because retention starts by
-// itself on a full disk.
+// jobs after it. Some segments of another topic precede the job.
 func startWithDueDeadLetter(t *testing.T, segmentsBefore int) (n *node, jobs int) {
 	n = startOnSmallDisk(t, disktest.Tmpfs, group.Options{Backoff: []time.Duration{0}})
-	n.readFillerUpTo(0)
 	must(t, n.fill(segmentsBefore, 200<<10))
 	_, err := n.store.Append(ctx, &message.Message{Topic: "jobs", Body: make([]byte, 200<<10)})
 	must(t, err)
@@ -239,7 +230,6 @@ func TestDeadLetterWithoutSpaceBlocksNoOtherMessage(t *testing.T) {
 	var b group.Batch
 	is(t, n.TakeFrom(ctx, group.Request{Topic: "jobs"}, &b), warmlog.ErrNoSpace)
 	mustDrain(t, n.Group, jobs)
-	n.readFillerUpTo(1)
 	_, err := n.store.Retain(ctx) // deletes the segment before it
 	must(t, err)
 	n.passMinute()

@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
@@ -46,6 +47,8 @@ type setting func(*member)
 
 // smallSegments lets a few messages fill a segment.
 func smallSegments(m *member) { m.options.Store.SegmentSize = smallSegment }
+
+func manualRetention(m *member) { m.options.Store = storetest.ManualRetention(m.options.Store) }
 
 // withoutSaves leaves the file of the offsets to the rules that need it.
 func withoutSaves(m *member) { m.options.SaveInterval = forever }
@@ -88,6 +91,9 @@ func (m *member) move() *member {
 // open opens the node. It keeps its replication address across restarts.
 func (m *member) open() *member {
 	m.t.Helper()
+	if address := m.options.Replication.Listen; m.machine == nil && address != "" {
+		testport.AwaitClosed(m.t, address)
+	}
 	n, err := node.Open(m.t.Context(), m.dir, m.options)
 	storetest.Must(m.t, err)
 	m.t.Cleanup(func() { n.Close() })

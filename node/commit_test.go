@@ -43,7 +43,7 @@ func TestMasterRefusesACommitBeyondTheEnd(t *testing.T) {
 
 func TestCommitAtTheEndOfAnExpiredQueueIsAccepted(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
-		m := newMember(t, "a", smallSegments).open()
+		m := newMember(t, "a", smallSegments, manualRetention).open()
 		m.fill("old", 10)
 		for range 4 {
 			_, err := m.Append(t.Context(), &message.Message{Topic: "other", Body: make([]byte, smallSegment/2)})

@@ -287,7 +287,7 @@ func acceptGaps() (node.ConsumeOptions, <-chan *node.GapError) {
 
 func TestConsumeReportsExpiredMessages(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
-		m := newMember(t, "a", smallSegments).open()
+		m := newMember(t, "a", smallSegments, manualRetention).open()
 		m.fill("old", filled)
 		m.commit(3)
 		first := m.keepSegments(2)

@@ -236,7 +236,8 @@ func TestProducersReachMaxBytesOnATightDisk(t *testing.T) {
 	t.Parallel()
 	m := newMember(t, "a", withoutSaves)
 	m.dir = filepath.Join(disktest.Tmpfs.New(t, drainDiskMegabytes), "store")
-	m.options.Store.Retention = warmlog.Retention{MaxBytes: (drainDiskMegabytes-2)<<20 + 100, Interval: forever}
+	m.options.Store.Retention = warmlog.Retention{MaxBytes: (drainDiskMegabytes-2)<<20 + 100}
+	m.options.Store = storetest.ManualRetention(m.options.Store)
 	waitfor.Call(t, "the master", m.open().Ready)
 	var err error
 	for err == nil {

@@ -142,7 +142,7 @@ func TestTrimRecordsAnOffsetFromTheFile(t *testing.T) {
 
 func TestIdleGroupKeepsItsOffsetAndNoSegment(t *testing.T) {
 	bubble.Each(t, map[string]bool{"plain commit": false, "durable commit": true}, func(t *testing.T, flushes bool) {
-		master, slave := openPair(t, smallSegments, withoutSaves)
+		master, slave := openPair(t, smallSegments, manualRetention, withoutSaves)
 		master.put(0, "old", 9)
 		master.commit(9)
 		if flushes {

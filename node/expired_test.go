@@ -37,8 +37,9 @@ func (m *member) knowsStartOf(other *member) {
 
 func TestConsumerReadsFromTheNodeWhoseLogBeginsFirst(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
-		master := newMember(t, "a", smallSegments).open()
-		shorter, longer := master.newSlave("b", smallSegments).open(), master.newSlave("c", smallSegments).open()
+		master := newMember(t, "a", smallSegments, manualRetention).open()
+		shorter := master.newSlave("b", smallSegments, manualRetention).open()
+		longer := master.newSlave("c", smallSegments, manualRetention).open()
 		master.fill("old", filled)
 		shorter.follows(master)
 		longer.follows(master)
@@ -70,11 +71,11 @@ func TestConsumerReadsFromTheNodeWhoseLogBeginsFirst(t *testing.T) {
 
 func TestNewGroupOfAPromotedLateSlaveBeginsAtTheFirstMessage(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
-		first, early := openPair(t, smallSegments)
+		first, early := openPair(t, smallSegments, manualRetention)
 		first.fill("old", filled)
 		early.follows(first)
 		first.keepSegments(1)
-		late := first.newSlave("c", smallSegments).open()
+		late := first.newSlave("c", smallSegments, manualRetention).open()
 		late.follows(first)
 		late.knowsStartOf(first)
 		storetest.Must(t, late.Promote(t.Context(), false))

@@ -28,7 +28,7 @@ func (c *cable) delay() {
 
 // openMany opens a pair with count messages in each of manyQueues queues.
 func openMany(t *testing.T, count int64, settings ...setting) (master, slave *member, c *cable) {
-	master, slave = newPair(t, append(settings, smallSegments)...)
+	master, slave = newPair(t, append(settings, smallSegments, manualRetention)...)
 	c = newCable(master, slave)
 	master.open().spread(manyQueues, count)
 	slave.open().supplies(master)

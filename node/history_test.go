@@ -35,7 +35,7 @@ func (m *member) leavesHistoryTo(slave *member, queues int32) (first int64) {
 }
 
 func openHistory(t *testing.T, queues int32) (master, slave *member, first int64) {
-	master, slave = openPair(t, smallSegments)
+	master, slave = openPair(t, smallSegments, manualRetention)
 	return master, slave, master.leavesHistoryTo(slave, queues)
 }
 
@@ -90,8 +90,8 @@ func TestRestartedMasterWaitsForTheHistoryOfItsSlave(t *testing.T) {
 
 func TestGroupContinuesInTheHistoryAfterAPromotion(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
-		master, archive := newPair(t, smallSegments)
-		standby := master.open().newSlave("c", smallSegments).open()
+		master, archive := newPair(t, smallSegments, manualRetention)
+		standby := master.open().newSlave("c", smallSegments, manualRetention).open()
 		master.leavesHistoryTo(archive.open(), 1)
 		standby.follows(master)
 		standby.keepSegments(1)

@@ -215,7 +215,7 @@ func TestTwinWhoseLastMessageIsMissingIsRefused(t *testing.T) {
 // Both logs have the input, and only that of the former master has its results.
 func TestOffsetOfLostResultsDoesNotCount(t *testing.T) {
 	bubble.Each(t, map[string]bool{"in the log": false, "expired": true}, func(t *testing.T, expires bool) {
-		a, b := openPair(t, smallSegments)
+		a, b := openPair(t, smallSegments, manualRetention)
 		a.put(0, "old", 9)
 		storetest.Must(t, a.putResults(step(0, 3), "kept"))
 		a.fillOther(40) // more than the first search for that commit reads

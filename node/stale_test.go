@@ -263,7 +263,7 @@ func TestBackupKeepsItsOffsets(t *testing.T) {
 // The nodes forget a deletion at different times, each with its own oldest segment.
 func TestOffsetCountsAtASlaveThatStillKnowsAnEarlierDeletion(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
-		master, slave := openPair(t, smallSegments)
+		master, slave := openPair(t, smallSegments, manualRetention)
 		master.put(0, "old", 1)
 		storetest.Must(t, master.DeleteTopic(t.Context(), topic))
 		master.fillOther(6)
@@ -280,7 +280,7 @@ func TestOffsetCountsAtASlaveThatStillKnowsAnEarlierDeletion(t *testing.T) {
 
 func TestOffsetOfADeletedQueueDoesNotCountOnceItsTombstoneHasExpired(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
-		master, slave := openPair(t, smallSegments)
+		master, slave := openPair(t, smallSegments, manualRetention)
 		master.put(0, "old", 9)
 		master.commit(7)
 		slave.hasOffset(7)

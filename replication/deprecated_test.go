@@ -43,7 +43,7 @@ func TestDeprecatedErrRecoveringMatchesAWaitingMaster(t *testing.T) {
 	silent := testport.Listen(t)
 	defer silent.Close()
 	master := start(t, t.TempDir(), masterOptions(replication.Options{Replicas: []string{silent.Addr().String()}}))
-	_, err = master.store.Append(t.Context(), storetest.Message("orders", 0, 0, 10))
+	_, err := master.store.Append(t.Context(), storetest.Message("orders", 0, 0, 10))
 	if !errors.Is(err, replication.ErrRecovering) || !errors.Is(err, replication.ErrStarting) {
 		t.Errorf("append while the master waits for its replica: %v", err)
 	}

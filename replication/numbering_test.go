@@ -30,7 +30,8 @@ type agingMaster struct {
 func newAgingMaster(t *testing.T) *agingMaster {
 	m, dir, o := &agingMaster{}, t.TempDir(), storeOptions
 	o.Clock = func() time.Time { return time.Now().Add(time.Duration(m.hours.Load()) * time.Hour) }
-	o.Retention = warmlog.Retention{MaxAge: time.Hour, Interval: time.Hour}
+	o.Retention = warmlog.Retention{MaxAge: time.Hour}
+	o = storetest.ManualRetention(o)
 	m.end = startOn(t, dir, openWith(t, dir, o), masterOptions(replication.Options{}))
 	awaitReady(t, m.end)
 	return m

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/commitlog"
@@ -56,7 +55,8 @@ var storeOptions = warmlog.Options{SegmentSize: segmentSize, QueueFileSize: 20 *
 func retaining(t testing.TB, dir string) *warmlog.Store {
 	t.Helper()
 	o := storeOptions
-	o.Retention = warmlog.Retention{MaxBytes: 3 * segmentSize, Interval: 1000 * time.Hour}
+	o.Retention = warmlog.Retention{MaxBytes: 3 * segmentSize}
+	o = storetest.ManualRetention(o)
 	return openWith(t, dir, o)
 }
 

@@ -47,8 +47,7 @@ func second(n int64) time.Time { return time.Unix(1_800_000_000+n, 0) }
 func start(t *testing.T, o warmlog.Options) *node { return startIn(t, t.TempDir(), o) }
 
 func startIn(t *testing.T, dir string, o warmlog.Options) *node {
-	n := &node{t: t, o: o}
-	n.o.Retention.Interval = time.Hour
+	n := &node{t: t, o: storetest.ManualRetention(o)}
 	n.o.Clock, n.o.NoIndex = func() time.Time { return second(n.seconds.Load()) }, true
 	n.store = storetest.Create(t, dir, n.o)
 	n.open(schedule.Options{})

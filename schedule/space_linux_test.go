@@ -25,8 +25,8 @@ const (
 
 func startOnSmallDisk(t *testing.T, kind disktest.Kind, o warmlog.Options) *node {
 	long.Slow(t)
-	n := &node{t: t, o: o}
-	n.o.SegmentSize, n.o.QueueFileSize, n.o.Retention.Interval = smallSegment, 20_000, time.Hour
+	n := &node{t: t, o: storetest.ManualRetention(o)}
+	n.o.SegmentSize, n.o.QueueFileSize = smallSegment, 20_000
 	n.o.Clock = func() time.Time { return second(n.seconds.Load()) }
 	megabytes := smallDisk>>20 + kind.MinMegabytes()/25 // the store keeps a part of the whole disk free
 	n.store = storetest.Create(t, filepath.Join(kind.New(t, megabytes), "store"), n.o)

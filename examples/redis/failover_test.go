@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -47,6 +48,13 @@ func TestIDsGrowWhateverTheClockShows(t *testing.T) {
 	addEarlier("a step of the clock")
 
 	stopMaster()
+	await(t, "the end of the listener", func() bool { // the child of a parallel test has it until its exec
+		probe, err := net.Dial("tcp", ha)
+		if err == nil {
+			ok(t, probe.Close())
+		}
+		return err != nil
+	})
 	master, stopMaster = embed(t, masterDir, options("a", ha))
 	c = dial(t, master)
 	c.eventually("DEL none")

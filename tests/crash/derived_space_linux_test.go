@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
@@ -30,10 +29,10 @@ func newCycled(t *testing.T, queueFileSize int64) *cycled {
 }
 
 func (c *cycled) open(queueFileSize int64) {
-	s, err := warmlog.Open(c.dir, warmlog.Options{
+	s, err := warmlog.Open(c.dir, storetest.ManualRetention(warmlog.Options{
 		SegmentSize: 64 << 10, QueueFileSize: queueFileSize,
-		Retention: warmlog.Retention{MaxBytes: 128 << 10, Interval: time.Hour},
-	})
+		Retention: warmlog.Retention{MaxBytes: 128 << 10},
+	}))
 	must(c.t, err)
 	c.t.Cleanup(func() { _ = s.Close() })
 	c.Store = s
@@ -57,7 +56,7 @@ func (c *cycled) produce() error {
 // checkQueues checks the numbering of all queues, and that the messages in the log can be read.
 func (c *cycled) checkQueues() {
 	c.t.Helper()
-	_, err := c.Retain(c.t.Context()) // leaves nothing to the run after Open
+	_, err := c.Retain(c.t.Context())
 	must(c.t, err)
 	for id, want := range c.ends {
 		low, end, err := c.QueueBounds(c.t.Context(), "orders", int32(id))

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/commitlog"
@@ -200,14 +199,14 @@ func TestTornTailOnFullDisk(t *testing.T) {
 			storetest.WriteAt(t, segment, end%o.SegmentSize, append(half, bytes.Repeat([]byte{1}, torn-len(half))...))
 			disktest.Fill(t, disk)
 
-			o.Retention = warmlog.Retention{MaxBytes: 2 << 20, Interval: time.Hour}
+			o.Retention = warmlog.Retention{MaxBytes: 2 << 20}
+			o = storetest.ManualRetention(o)
 			s = storetest.Create(t, dir, o)
 			if now := s.Replica().Ends().Written; now != end {
 				t.Errorf("the log ends at %d, not %d", now, end)
 			}
-			for low, _ := s.Bounds(); low == 0; low, _ = s.Bounds() { // retention in the background may have deleted them already
-				_, err := s.Retain(ctx)
-				must(t, err)
+			if deleted, err := s.Retain(ctx); len(deleted) == 0 || err != nil {
+				t.Fatalf("retention has deleted %v: %v", deleted, err)
 			}
 			awaitSpace(t, s)
 			_, err := s.Append(ctx, storetest.Message("orders", 0, n, 1000))

@@ -23,10 +23,10 @@ import (
 func expiringTopic(segmentSize int64) (warmlog.Options, func(time.Duration)) {
 	var passed atomic.Int64
 	begin := time.Now()
-	return warmlog.Options{
+	return storetest.ManualRetention(warmlog.Options{
 		SegmentSize: segmentSize, Clock: func() time.Time { return begin.Add(time.Duration(passed.Load())) },
-		Retention: warmlog.Retention{TopicMaxAge: map[string]time.Duration{crashTopic: time.Hour}, Interval: time.Hour},
-	}, func(d time.Duration) { passed.Add(int64(d)) }
+		Retention: warmlog.Retention{TopicMaxAge: map[string]time.Duration{crashTopic: time.Hour}},
+	}), func(d time.Duration) { passed.Add(int64(d)) }
 }
 
 // fillTopic appends to crashTopic until the disk is full, and returns the count.

@@ -87,15 +87,8 @@ func (m *modelStore) open(t testing.TB) {
 	if path := layout.Store(m.dir).Replication(); m.store == nil {
 		must(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, nil, 0o644)))
 	}
-	o := m.o
-	o.Retention = warmlog.Retention{Interval: time.Hour}
-	m.store, err = warmlog.Open(m.dir, o)
+	m.store, err = warmlog.Open(m.dir, storetest.ManualRetention(m.o))
 	must(t, err)
-	// New limits start retention in the background. It must not run during a later step: once it has read the clock,
-	// Retain waits for it.
-	reads := m.clock.reads.Load()
-	must(t, m.store.SetRetention(m.o.Retention))
-	storetest.Await(t, "retention in the background", func() bool { return m.clock.reads.Load() > reads })
 	if _, err := m.store.Retain(context.Background()); !noRoom(err) {
 		must(t, err)
 	}
@@ -357,11 +350,9 @@ func (m *modelStore) kill(t testing.TB, aside string, room func(func())) {
 type modelClock struct {
 	now, skew       atomic.Int64 // ms since 1970; ms
 	wrong, wasWrong atomic.Bool  // by years; now, and before it was last set
-	reads           atomic.Int64
 }
 
 func (c *modelClock) read() time.Time {
-	c.reads.Add(1)
 	return time.UnixMilli(c.now.Load() + c.skew.Load())
 }
 

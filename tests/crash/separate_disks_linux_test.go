@@ -88,7 +88,8 @@ func TestDispatchDuringSlowFileRemoval(t *testing.T) {
 			storetest.Append(t, s, "doomed", 0, 0, 300)
 			n := storetest.Append(t, s, "orders", 0, 0, 100)
 			must(t, s.Close())
-			o.Retention = warmlog.Retention{MaxBytes: 50 << 10, Interval: time.Hour}
+			o.Retention = warmlog.Retention{MaxBytes: 50 << 10}
+			o = storetest.ManualRetention(o)
 			if name == "deletion" {
 				o.Retention = warmlog.Retention{}
 			}

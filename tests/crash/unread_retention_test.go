@@ -31,9 +31,9 @@ type unreadStore struct {
 }
 
 func newUnreadStore(t *testing.T, r warmlog.Retention, o warmlog.Options) *unreadStore {
-	r.Interval = 10 * time.Millisecond
+	r.Interval = 10 * time.Millisecond // of the measurements of the disk
 	o.Retention, o.SegmentSize = r, 1<<20
-	s := storetest.Create(t, filepath.Join(disktest.New(t, 64), "store"), o)
+	s := storetest.Create(t, filepath.Join(disktest.New(t, 64), "store"), storetest.ManualRetention(o))
 	t.Cleanup(func() { must(t, s.Close()) })
 	return &unreadStore{t: t, s: s}
 }
@@ -84,10 +84,8 @@ func TestRetentionReportsUnreadMessages(t *testing.T) {
 			}},
 	})
 	ctx := context.Background()
-	ballast := filepath.Join(k.s.Dir(), "..", "ballast")
-	must(t, os.WriteFile(ballast, make([]byte, 8<<20), 0o600))
 	for written := 0; written < 6000; written += 100 { // twice the size of the disk
-		if written%500 == 0 { // if the background is late, appends could take the space of the checkpoint
+		if written%500 == 0 { // otherwise appends would take the space of the checkpoint
 			_, err := k.s.Retain(ctx)
 			must(t, err)
 		}
@@ -104,9 +102,6 @@ func TestRetentionReportsUnreadMessages(t *testing.T) {
 	}
 	must(t, k.s.Dispatch(ctx))
 	_, err := k.s.Retain(ctx)
-	must(t, err)
-	disktest.Free(t, ballast) // from here on, no run in the background finds a segment to delete
-	_, err = k.s.Retain(ctx)  // waits for a run under way
 	must(t, err)
 	low, high, err := k.s.QueueBounds(ctx, "orders", 0)
 	must(t, err)

@@ -209,7 +209,7 @@ func TestHeldSlicesStayValid(t *testing.T) {
 	ctx := context.Background()
 	dir := t.TempDir()
 	const size = 1 << 14
-	o := warmlog.Options{SegmentSize: size, Retention: warmlog.Retention{MaxBytes: 2 * size, Interval: 1 << 40}}
+	o := storetest.ManualRetention(warmlog.Options{SegmentSize: size, Retention: warmlog.Retention{MaxBytes: 2 * size}})
 	s := storetest.Create(t, dir, o)
 	for _, topic := range []string{"orders", "payments"} {
 		storetest.Append(t, s, topic, 0, 0, 300)
@@ -238,7 +238,7 @@ func TestHeldSlicesStayValid(t *testing.T) {
 	must(t, s.DeleteTopic(ctx, "payments"))
 	check("DeleteTopic")
 	must(t, s.Checkpoint(ctx))
-	_, err := s.Retain(ctx) // retention in the background may have deleted them already
+	_, err := s.Retain(ctx)
 	must(t, err)
 	if low, _ := s.Bounds(); low < 3*size {
 		t.Fatalf("the log begins at %d: too few segments expired", low)

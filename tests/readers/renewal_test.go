@@ -30,7 +30,7 @@ type trimmedPair struct {
 func newTrimmedPair(t *testing.T) trimmedPair {
 	p := trimmedPair{pair: newPair(t)}
 	p.options.Deduplication = warmlog.Deduplication{Window: time.Hour, MaxBytes: 64 << 10}
-	p.options.Retention.Interval = time.Hour
+	p.options = storetest.ManualRetention(p.options)
 	p.open()
 	for i := range 6 {
 		if at := p.append(strconv.Itoa(i)); i == 4 {
@@ -68,7 +68,8 @@ func TestRepairRenewsTrimPointsAndKeys(t *testing.T) {
 			p.openMaster()
 			late := &place{dir: p.t.TempDir()}
 			p.t.Cleanup(func() { late.close(p.t) })
-			p.openNode(late, "late", replication.Options{Listen: testport.Address(t), Master: replication.At(p.address)})
+			follows := replication.Options{Listen: testport.Address(t), Master: replication.At(p.address)}
+			p.openNode(late, "late", follows)
 			_, end := p.master.store.Bounds()
 			waitfor.AtLeast(p.t, "the copy", end, func() int64 { return late.store.Stats().Dispatched })
 			return late

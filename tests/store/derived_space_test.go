@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
@@ -57,7 +56,7 @@ func TestQueuesAndIndexOfASmallLogStaySmall(t *testing.T) {
 	t.Parallel()
 	const maxBytes, messages = 512 << 10, 50_000
 	paths := layout.Store(t.TempDir())
-	o := warmlog.Options{Retention: warmlog.Retention{MaxBytes: maxBytes, Interval: time.Hour}}
+	o := storetest.ManualRetention(warmlog.Options{Retention: warmlog.Retention{MaxBytes: maxBytes}})
 	for _, from := range []int{0, messages} { // the second run finds the sizes without options
 		s, err := warmlog.Open(string(paths), o)
 		must(t, err)
@@ -79,7 +78,7 @@ func TestLargeIndexFileGoesWithItsRecords(t *testing.T) {
 	const messages = 15_000
 	paths := layout.Store(t.TempDir())
 	o := warmlog.Options{SegmentSize: 256 << 10, IndexEntries: 1 << 20}
-	o.Retention.Interval = time.Hour
+	o = storetest.ManualRetention(o)
 	s := storetest.Create(t, string(paths), o)
 	trimLeaves := func(below int64, want int) {
 		t.Helper()

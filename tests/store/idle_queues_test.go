@@ -26,7 +26,7 @@ const idleQueues = 200
 var idleTopic, goneTopic = storetest.LongTopic("i"), storetest.LongTopic("g")
 
 func idleOptions() warmlog.Options {
-	return warmlog.Options{SegmentSize: 64 << 10, NoIndex: true, Retention: warmlog.Retention{Interval: time.Hour}}
+	return storetest.ManualRetention(warmlog.Options{SegmentSize: 64 << 10, NoIndex: true})
 }
 
 // minWritten returns the fewest bytes that one of three calls writes, each after a preparation. The store also writes

@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
@@ -43,7 +42,8 @@ func TestLinkedSegmentsAreRemoved(t *testing.T) {
 					segments[i] = filepath.Join(other, filepath.Base(segment))
 				}
 				o := replicaOptions(warmlog.Written, getmessage.Slave)
-				o.Retention = warmlog.Retention{MaxBytes: 1, Interval: time.Hour}
+				o.Retention = warmlog.Retention{MaxBytes: 1}
+				o = storetest.ManualRetention(o)
 				if name != "retention" {
 					o.Retention = warmlog.Retention{}
 				}

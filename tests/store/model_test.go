@@ -118,6 +118,7 @@ func TestModel(t *testing.T) {
 			Durability: rapid.SampledFrom([]warmlog.Durability{warmlog.Written, warmlog.Flushed}).Draw(t, "durability"),
 			RecordCRC:  rapid.Bool().Draw(t, "crc")}
 		m.o.Clock = func() time.Time { return time.UnixMilli(m.time) }
+		m.o = storetest.ManualRetention(m.o)
 		m.open(t)
 		defer func() { m.store.Close(); os.RemoveAll(m.dir) }()
 		t.Repeat(map[string]func(*rapid.T){
@@ -184,7 +185,6 @@ func TestModel(t *testing.T) {
 			},
 			"retain": func(t *rapid.T) {
 				must(t, m.store.Checkpoint(ctx))
-				// The limit applies to this step only: the model would not know of deletions in the background.
 				must(t, m.store.SetRetention(warmlog.Retention{MaxBytes: 5 << 13}))
 				_, err := m.store.Retain(ctx)
 				must(t, errors.Join(err, m.store.SetRetention(warmlog.Retention{})))

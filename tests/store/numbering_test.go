@@ -20,7 +20,8 @@ import (
 // which ends at 7, and of "quiet"/1, which ends with a queue file. "busy"/0 has messages.
 func expiredMaster(t *testing.T) *warmlog.Store {
 	o := replicaOptions(warmlog.Written, getmessage.Master)
-	o.Retention = warmlog.Retention{MaxBytes: 3 * replicaSegment, Interval: time.Hour}
+	o.Retention = warmlog.Retention{MaxBytes: 3 * replicaSegment}
+	o = storetest.ManualRetention(o)
 	master := storetest.Create(t, t.TempDir(), o)
 	storetest.Append(t, master, "quiet", 0, 0, 7)
 	storetest.Append(t, master, "quiet", 1, 0, 100)

@@ -336,7 +336,8 @@ func TestReaderIgnoresFilesOfADeletedQueue(t *testing.T) {
 	h := newHistory(t, 90, 0)
 	dir, end := t.TempDir(), int64(len(h.raw))
 	o := replicaOptions(warmlog.Written, getmessage.Slave)
-	o.Retention = warmlog.Retention{MaxBytes: replicaSegment, Interval: time.Hour}
+	o.Retention = warmlog.Retention{MaxBytes: replicaSegment}
+	o = storetest.ManualRetention(o)
 	s := storetest.Create(t, dir, o)
 	must(t, s.Replica().AppendRaw(ctx, 0, h.raw))
 	must(t, s.Dispatch(ctx))

@@ -48,7 +48,8 @@ func eachResumer(t *testing.T, test func(t *testing.T, resume resumer, isLog boo
 
 func expiringOptions() warmlog.Options {
 	o := replicaOptions(warmlog.Written, getmessage.Master)
-	o.Retention = warmlog.Retention{MaxBytes: 4 * replicaSegment, Interval: time.Hour}
+	o.Retention = warmlog.Retention{MaxBytes: 4 * replicaSegment}
+	o = storetest.ManualRetention(o)
 	return o
 }
 

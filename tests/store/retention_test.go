@@ -43,7 +43,6 @@ func TestRetention(t *testing.T) {
 				read = 130
 			}
 			limit.Readers = storetest.StuckAt("orders", 0, map[string]int64{"g": read})
-			limit.Interval = time.Hour // only when the test asks
 			var mu sync.Mutex
 			var events []warmlog.Expired
 			o := warmlog.Options{SegmentSize: size, Clock: clock, Retention: limit, Events: warmlog.Events{Expired: func(e warmlog.Expired) {
@@ -51,7 +50,7 @@ func TestRetention(t *testing.T) {
 				defer mu.Unlock()
 				events = append(events, e)
 			}}}
-			s := storetest.Create(t, dir, o)
+			s := storetest.Create(t, dir, storetest.ManualRetention(o))
 			defer func() { must(t, s.Close()) }()
 			next := storetest.Append(t, s, "orders", 0, 0, 300)
 			var held getmessage.Batch
@@ -68,10 +67,9 @@ func TestRetention(t *testing.T) {
 			gone, err := s.Retain(context.Background())
 			must(t, err)
 			mu.Lock()
-			if early := len(events) - len(gone); early < 0 || fmt.Sprint(gone) != fmt.Sprint(events[early:]) || len(events) == 0 {
+			if fmt.Sprint(gone) != fmt.Sprint(events) || len(events) == 0 {
 				t.Fatalf("deleted %v, events %v", gone, events)
 			}
-			gone = events // including segments that were deleted when the store was opened
 			mu.Unlock()
 			begin, _ := s.Bounds()
 			low, high, err := s.QueueBounds(context.Background(), "orders", 0)
@@ -157,12 +155,15 @@ func TestCloseDoesNotWaitForCallbacksOfRetention(t *testing.T) {
 						Expired:  func(warmlog.Expired) { block("Expired") },
 					},
 				}
+				if !background {
+					o = storetest.ManualRetention(o)
+				}
 				s = storetest.Create(t, dir, o)
 				retained := make(chan error, 1)
 				if background {
 					waitfor.Receive(t, "the first callback", called)
 				}
-				go func() { // the background may call it first, and Retain then waits
+				go func() { // waits for the run in the background, if there is one
 					_, err := s.Retain(context.Background())
 					retained <- err
 				}()
@@ -238,7 +239,8 @@ func removeAll(t testing.TB, path string) {
 // expiring opens a store whose segments expire after a day, when the test calls Retain.
 func expiring(t *testing.T, dir string, c *testClock) *warmlog.Store {
 	t.Helper()
-	return storetest.Create(t, dir, warmlog.Options{SegmentSize: 1 << 14, Clock: c.now, Retention: warmlog.Retention{MaxAge: day, Interval: 1000 * time.Hour}})
+	o := warmlog.Options{SegmentSize: 1 << 14, Clock: c.now, Retention: warmlog.Retention{MaxAge: day}}
+	return storetest.Create(t, dir, storetest.ManualRetention(o))
 }
 
 // retained calls Retain. It returns the beginning of the log, the number of segments left, and whether the
@@ -248,9 +250,8 @@ func retained(t *testing.T, s *warmlog.Store) (begin int64, left int, doubtful b
 	must(t, s.Checkpoint(context.Background()))
 	_, err := s.Retain(context.Background())
 	must(t, err)
-	before := s.Health() // the run that Open has requested may still change it, once
 	doubtful = slices.ContainsFunc(s.Stats().Conditions, func(c warmlog.Condition) bool { return c.Name == warmlog.ClockDoubtful })
-	if doubtful != (before != nil) && doubtful != (s.Health() != nil) {
+	if doubtful != (s.Health() != nil) {
 		t.Errorf("the clock is doubtful: %v; health: %v", doubtful, s.Health())
 	}
 	begin, _ = s.Bounds()

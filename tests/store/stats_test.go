@@ -123,7 +123,7 @@ func TestStatsMatchFiles(t *testing.T) {
 func statsMatchFiles(t *testing.T, d warmlog.Durability) {
 	ctx := context.Background()
 	dir := t.TempDir()
-	o := warmlog.Options{Durability: d, Retention: warmlog.Retention{MaxBytes: 4 << 16, Interval: 1 << 40}}
+	o := storetest.ManualRetention(warmlog.Options{Durability: d, Retention: warmlog.Retention{MaxBytes: 4 << 16}})
 	s := storetest.Create(t, dir, o)
 	if st := agree(t, "before the first message", dir, s); st.Written != 0 || st.Segments != 0 || st.OpenFiles != 0 || *st.OnDisk != (warmlog.OnDisk{}) {
 		t.Errorf("before the first message: %+v %+v", st, *st.OnDisk)
@@ -182,7 +182,6 @@ func statsMatchFiles(t *testing.T, d warmlog.Durability) {
 	last := s.Stats()
 	must(t, s.Close())
 	s = storetest.Create(t, dir, o)
-	synctest.Wait() // for the retention that Open begins, which maps files
 	if st := agree(t, "reopened", dir, s); st.Written != last.Written || st.Min != last.Min || *st.OnDisk != *last.OnDisk {
 		t.Errorf("reopened: %+v %+v, before %+v %+v", st, *st.OnDisk, last, *last.OnDisk)
 	}

@@ -13,8 +13,7 @@ import (
 func TestMessagesThatAreTrimmedDuringACheckAreNotReported(t *testing.T) {
 	long.Slow(t)
 	t.Parallel()
-	o := trimOptions()
-	o.Retention.Interval = time.Microsecond
+	o := retainingEvery(time.Microsecond)
 	o.Retention.Readers = storetest.StuckAt("orders", 0, map[string]int64{"billing": 0})
 	o.Events.Expired = func(e warmlog.Expired) {
 		if len(e.Unread) > 0 {

@@ -162,11 +162,11 @@ func TestOffsetOfADeletedQueueTrimsNoNewMessage(t *testing.T) {
 
 func TestSetRetentionTurnsTrimConsumedOnAndOff(t *testing.T) {
 	t.Parallel()
-	c := newConsuming(t, trimOptions())
+	c := newConsuming(t, retainingEvery(time.Hour))
 	storetest.Append(t, c.Store, "orders", 0, 0, 10)
 	c.set(0, groupsAt{"billing": 4})
 	c.asked = func() { // a check that is under way
-		if err := c.SetRetention(trimOptions().Retention); err != nil {
+		if err := c.SetRetention(warmlog.Retention{Interval: time.Hour}); err != nil {
 			t.Error(err)
 		}
 	}

@@ -28,7 +28,12 @@ const trimSegment = 16 << 10
 
 // trimOptions are those of a store whose retention runs only when it is asked or woken.
 func trimOptions() warmlog.Options {
-	return warmlog.Options{SegmentSize: trimSegment, Retention: warmlog.Retention{Interval: time.Hour}}
+	return storetest.ManualRetention(warmlog.Options{SegmentSize: trimSegment})
+}
+
+// retainingEvery returns the options for a test of retention in the background.
+func retainingEvery(interval time.Duration) warmlog.Options {
+	return warmlog.Options{SegmentSize: trimSegment, Retention: warmlog.Retention{Interval: interval}}
 }
 
 // addKeyed appends n messages with the key "k" to queue 0 of a topic, which ends at an offset.
@@ -145,7 +150,6 @@ func TestTrimmedMessagesAreGoneForEveryReader(t *testing.T) {
 		must(t, os.RemoveAll(layout.Store(dir).ConsumeQueue()))
 		s = storetest.Create(t, dir, o)
 		shows(t, s, "orders", 100, 100)
-		// Open has woken retention. Its deletion would rightly give ErrGone to a reader of the log in that segment.
 		if begin := retain(t, s); begin != 2*trimSegment {
 			t.Errorf("the log begins at %d, want only its last segment", begin)
 		}
@@ -297,7 +301,7 @@ func TestSegmentsOfDeletedQueuesGoWithoutATrim(t *testing.T) {
 		next := addKeyed(t, s, "orders", 0, 100)[0].PhysicalOffset
 		must(t, s.DeleteTopic(t.Context(), "audit"))
 		must(t, s.Close())
-		s = storetest.Create(t, dir, trimOptions())
+		s = storetest.Create(t, dir, retainingEvery(time.Hour))
 		waitfor.True(t, "the deletion of segments", func() bool { return s.Stats().Min == next-next%trimSegment })
 		retain(t, s)
 		shows(t, s, "orders", 0, 100)
@@ -330,7 +334,7 @@ func TestSegmentsWithoutLiveRecordsAreDeleted(t *testing.T) {
 	// Without a call of Retain, and with the numbering of queues that have no record left.
 	must(t, s.Trim(ctx, "orders", 0, 200))
 	must(t, s.Close())
-	s = storetest.Create(t, dir, trimOptions())
+	s = storetest.Create(t, dir, retainingEvery(time.Hour))
 	waitfor.True(t, "one segment", func() bool { return len(s.Segments()) == 1 })
 	must(t, s.Close())
 	s = storetest.Create(t, dir, trimOptions())
@@ -562,8 +566,7 @@ func TestPullOfATrimmedQueueAllocatesNothing(t *testing.T) {
 func TestConcurrentTrimsLoseNoMessageSilently(t *testing.T) {
 	t.Parallel()
 	const total = 1500
-	o := trimOptions()
-	o.Retention.Interval = time.Millisecond
+	o := retainingEvery(time.Millisecond)
 	ctx, s := t.Context(), storetest.Create(t, t.TempDir(), o)
 	addKeyed(t, s, "orders", 0, 1)
 	var all sync.WaitGroup

@@ -14,7 +14,7 @@ import (
 func TestReleasesOpenATrimmedStore(t *testing.T) {
 	t.Parallel()
 	eachRelease(t, func(t *testing.T, old release) {
-		tool, dir, o := old.tool(t), t.TempDir(), warmlog.Options{SegmentSize: 16 << 10}
+		tool, dir, o := old.tool(t), t.TempDir(), storetest.ManualRetention(warmlog.Options{SegmentSize: 16 << 10})
 		s := storetest.Create(t, dir, o)
 		end := storetest.Append(t, s, "orders", 0, 0, 300)
 		storetest.Must(t, s.Trim(t.Context(), "orders", 0, end-2))

@@ -326,7 +326,7 @@ func TestNoWriteGoesToAServerWithoutTheToken(t *testing.T) {
 	defer other.Close()
 	slave, c := start(t), new(Client)
 	target := Master{Address: l.Addr().String(), Token: "token"}
-	err = c.connect(t.Context(), slave.Forwarder, target, slave.connect())
+	err := c.connect(t.Context(), slave.Forwarder, target, slave.connect())
 	if err == nil || !strings.Contains(err.Error(), "the master is no broker") || c.tunnel.leadsTo(target) {
 		t.Errorf("connect: %v", err)
 	}

@@ -16,13 +16,20 @@ type Usage struct {
 	Used, All int64 // bytes, at most twice [Unlimited]
 }
 
-// SteadyDevices are file systems that count as half full, whatever they hold. Only a TestMain sets them, for the disks
-// that its tests share with other processes.
-var SteadyDevices []uint64
+// steadyDevices are the file systems of SetSteady.
+var steadyDevices []uint64
+
+// SetSteady makes the file system of a directory count as half full, whatever it holds. Only a TestMain calls it, for
+// the disks that its tests share with other processes. It ignores a missing directory.
+func SetSteady(dir string) {
+	if usage, err := DiskUsage(dir); err == nil {
+		steadyDevices = append(steadyDevices, usage.Device)
+	}
+}
 
 func isSteady(path string) bool {
 	var st unix.Stat_t
-	return len(SteadyDevices) > 0 && unix.Stat(path, &st) == nil && slices.Contains(SteadyDevices, uint64(st.Dev))
+	return len(steadyDevices) > 0 && unix.Stat(path, &st) == nil && slices.Contains(steadyDevices, uint64(st.Dev))
 }
 
 // statUsage is statfs for the counts of free blocks and inodes.

@@ -1,6 +1,8 @@
 package parts
 
-import "github.com/warmlog/warmlog/internal/store/retention"
+import (
+	"github.com/warmlog/warmlog/internal/store/retention"
+)
 
 // Setup has the options of a store that only the packages of this module set.
 type Setup struct {
@@ -14,6 +16,8 @@ type Setup struct {
 	KeepsOwnLog bool
 	// PausesForStart is set if Options.PauseRetention is a step of the start, and not the wish of the user.
 	PausesForStart bool
+	// ManualRetention leaves all runs of retention to Store.Retain. Only tests set it.
+	ManualRetention bool
 	// Groups is nil unless the store belongs to a node.
 	Groups Groups
 	// Catalog is nil unless the store belongs to a node of package node.
@@ -32,3 +36,6 @@ type Options interface{ storeSetup() *Setup }
 
 // SetupOf returns the setup within the options of a store.
 func SetupOf(o Options) *Setup { return o.storeSetup() }
+
+// SetManualRetention sets Setup.ManualRetention.
+func SetManualRetention(o Options) { SetupOf(o).ManualRetention = true }

@@ -31,11 +31,8 @@ func InMemory() {
 // calls it. Their real level depends on the machine and on other tests. So a limit of 1 % is always exceeded, and the
 // default limits never are. A test that needs a level which follows its writes gets a disk from package disktest.
 func HalfFull() {
-	for _, dir := range []string{disk, os.TempDir()} {
-		if usage, err := fsutil.DiskUsage(dir); err == nil { // a missing directory fails the tests that use it
-			fsutil.SteadyDevices = append(fsutil.SteadyDevices, usage.Device)
-		}
-	}
+	fsutil.SetSteady(disk)
+	fsutil.SetSteady(os.TempDir())
 }
 
 // OnDisk returns a directory like [testing.T.TempDir] that InMemory does not move. It is for a test that evicts pages,
