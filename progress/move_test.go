@@ -19,12 +19,13 @@ type scene struct {
 	queue   consumequeue.Queue
 	deleted int64 // the physical offset of the last deletion
 	logMin  int64
+	end     int64 // of the queue
 }
 
 var sceneKey = positions.Key{Topic: "orders", Group: "g"}
 
 func newScene(t *testing.T, hasNode bool) *scene {
-	s := &scene{Consumers: NewConsumers(nil), t: t, clock: time.Now()}
+	s := &scene{Consumers: NewConsumers(nil), t: t, clock: time.Now(), end: 20}
 	s.now = func() time.Time { return s.clock }
 	generation.Begin(&s.queue, "orders", 0)
 	if hasNode {
@@ -40,8 +41,8 @@ func newScene(t *testing.T, hasNode bool) *scene {
 func (s *scene) Generation(_ string, _ int32, known int64) int64 { return max(known, s.deleted) }
 func (s *scene) NewGeneration(string, int32) int64               { return max(s.logMin, s.deleted) }
 func (*scene) LacksEnd(int64) bool                               { return false }
-func (*scene) EndBelow(_ string, _ int32, offset int64) (int64, bool) {
-	return 20, offset > 20
+func (s *scene) EndBelow(_ string, _ int32, offset int64) (int64, bool) {
+	return s.end, offset > s.end
 }
 
 func (s *scene) table() nodeTable    { return nodeTable{s.Consumers} }
@@ -289,6 +290,7 @@ func TestOffsetTellsAConsumerWithoutANode(t *testing.T) {
 func TestReadOfAWatchedQueueAllocatesNothing(t *testing.T) {
 	s := newScene(t, true)
 	s.failOver(5)
+	s.end = 1000
 	at := int64(5)
 	if n := allocs.PerCall(t, func() { s.read(at, at+1); at++ }).Objects; n > 0 {
 		t.Errorf("a read makes %v allocations", n)
