@@ -31,7 +31,7 @@ func wantNoSecret(t *testing.T, secret, text string) {
 }
 
 func archivingBroker(dir, location string) []string {
-	return append(strings.Fields(`serve --json --disk-limits=0 --segment-size=1m --listen=127.0.0.1:0 --ha=127.0.0.1:0
+	return append(strings.Fields(`serve --json --segment-size=1m --listen=127.0.0.1:0 --ha=127.0.0.1:0
 		--name-service=127.0.0.1:0 --http=127.0.0.1:0`), "--dir", dir, "--archive", location)
 }
 

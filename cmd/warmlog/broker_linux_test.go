@@ -21,7 +21,7 @@ import (
 // startBroker starts a broker and returns its address.
 func startBroker(t *testing.T, args ...string) (p *process, address string) {
 	t.Helper()
-	p = start(t, append([]string{"serve", "--disk-limits=0", "--json", "--dir", t.TempDir(),
+	p = start(t, append([]string{"serve", "--json", "--dir", t.TempDir(),
 		"--listen", testport.BrokerAddress(t), "--ha", testport.Address(t), "--name-service", testport.Address(t),
 	}, args...)...)
 	return p, lines[servingJSON](t, p.line())[0].Address

@@ -53,7 +53,7 @@ func serveWith(t *testing.T, handler func(*remoting.Request)) string {
 
 func TestCommandsFailAtAServerThatIsNoBroker(t *testing.T) {
 	t.Parallel()
-	serving := lines[servingJSON](t, start(t, "serve", "--json", "--disk-limits=0", "--dir", t.TempDir(),
+	serving := lines[servingJSON](t, start(t, "serve", "--json", "--dir", t.TempDir(),
 		"--listen", "127.0.0.1:0", "--ha", "127.0.0.1:0", "--name-service", "127.0.0.1:0").line())[0]
 	hanging := testport.Listen(t) // accepts no connection
 	defer hanging.Close()

@@ -17,7 +17,7 @@ import (
 
 // startWithHTTP runs the tool with a new store and free ports, which override those of args.
 func startWithHTTP(t *testing.T, args ...string) (*process, servingJSON) {
-	p := start(t, append(args, "--json", "--disk-limits=0", "--dir", t.TempDir(), "--segment-size", "1048576",
+	p := start(t, append(args, "--json", "--dir", t.TempDir(), "--segment-size", "1048576",
 		"--listen", "127.0.0.1:0", "--ha", "127.0.0.1:0", "--name-service", "127.0.0.1:0", "--http", "127.0.0.1:0")...)
 	return p, lines[servingJSON](t, p.line())[0]
 }

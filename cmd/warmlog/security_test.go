@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -89,10 +90,12 @@ func secret(t *testing.T) []string {
 func TestSecuredBrokers(t *testing.T) {
 	t.Parallel()
 	flags := append(certificates(t), secret(t)...)
-	master := start(t, append([]string{"serve", "--disk-limits=0", "--json", "--dir", t.TempDir(), "--listen", "127.0.0.1:0", "--ha", "127.0.0.1:0", "--name-service="}, flags...)...)
+	master := start(t, append([]string{"serve", "--json", "--dir", t.TempDir(),
+		"--listen", testport.BrokerAddress(t), "--ha", testport.Address(t), "--name-service="}, flags...)...)
 	at := lines[servingJSON](t, master.line())[0].HA
 	slave := func(flags []string) *process {
-		return start(t, append([]string{"serve", "--disk-limits=0", "--dir", t.TempDir(), "--broker-id", "1", "--listen", "127.0.0.1:0", "--ha", "127.0.0.1:0", "--master-ha", at}, flags...)...)
+		return start(t, append([]string{"serve", "--dir", t.TempDir(), "--broker-id", "1",
+			"--listen", testport.BrokerAddress(t), "--ha", testport.Address(t), "--master-ha", at}, flags...)...)
 	}
 	untrusted := slave(append(flags[:6:6], secret(t)...))
 	untrusted.reports("the shared secrets of the two nodes differ")
@@ -171,7 +174,7 @@ func TestRocketMQsProtocolIsOff(t *testing.T) {
 func TestCertificateForClients(t *testing.T) {
 	t.Parallel()
 	files := certificates(t)
-	p := start(t, "serve", "--disk-limits=0", "--json", "--dir", t.TempDir(), "--listen", "127.0.0.1:0", "--ha", "127.0.0.1:0",
+	p := start(t, "serve", "--json", "--dir", t.TempDir(), "--listen", "127.0.0.1:0", "--ha", "127.0.0.1:0",
 		"--name-service", "127.0.0.1:0", "--listen-cert", files[1], "--listen-key", files[3])
 	at := lines[servingJSON](t, p.line())[0]
 	trust, err := loadTLS("", "", files[5])

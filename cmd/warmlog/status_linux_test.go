@@ -17,7 +17,7 @@ import (
 
 // serveMember starts a broker of a group that waits for one slave.
 func serveMember(t *testing.T, dir string, flags ...string) (*process, servingJSON) {
-	p := start(t, slices.Concat(strings.Fields("serve --disk-limits=0 --json --name-service= --in-sync 1"),
+	p := start(t, slices.Concat(strings.Fields("serve --json --name-service= --in-sync 1"),
 		[]string{"--listen", testport.BrokerAddress(t), "--ha", testport.Address(t), "--dir", dir}, flags)...)
 	return p, lines[servingJSON](t, p.line())[0]
 }

@@ -88,7 +88,7 @@ func TestSecondBrokerInADirectoryIsRefusedOrWaits(t *testing.T) {
 	g := newVotingGroup(t, 1)
 	g.begin()
 	first, second := g.machines[0], newMachine(t, 1)
-	args := append(g.commandLine("serve --broker-id 1 --name-service= --disk-limits=0"),
+	args := append(g.commandLine("serve --broker-id 1 --name-service="),
 		"--dir", first.dir, "--listen", second.listen, "--ha", second.ha, "--voter", first.voter)
 	wantRefused(t, exitFailed, "set --wait", args...)
 	wantRefused(t, exitFailed, "in use", append(args, "--wait=50ms")...)

@@ -33,7 +33,7 @@ func newMachine(t *testing.T, id int) *machine {
 func (m *machine) serve(t *testing.T, flags ...string) {
 	t.Helper()
 	m.process = start(t, append([]string{
-		"serve", "--json", "--disk-limits=0", "--segment-size=1m", "--name-service=", "--dead-after=2s",
+		"serve", "--json", "--segment-size=1m", "--name-service=", "--dead-after=2s",
 		"--dir", m.dir, "--listen", m.listen, "--ha", m.ha, "--broker-id", strconv.Itoa(m.id),
 	}, flags...)...)
 	m.line()
