@@ -19,7 +19,7 @@ import (
 
 // A test of a release is a black-box test unless it reaches into internals. A declaration does so if it names
 //
-//   - something in an internal package, other than the test helpers, formatPackages and setNetwork,
+//   - something in an internal package, other than the test helpers, formatPackages and switches,
 //   - something that a test file declares in the tested package itself, as export_test.go does,
 //   - runtime.Stack, which shows the names of private functions, or
 //   - another declaration that reaches into internals, in the tests or their helpers.
@@ -38,8 +38,13 @@ type symbol struct{ dir, name string }
 
 var runtimeStack = symbol{"runtime", "Stack"}
 
-// setNetwork gives a node the network of a bubble. It shows nothing of the node: see writeNetworkModule.
-var setNetwork = symbol{"internal/node/network", "Set"}
+// switches set the surroundings of a node for a test. They show nothing of the node: see writeSwitchModule. A file that
+// calls one uses nothing else of its package.
+var switches = []symbol{
+	{"internal/node/network", "Set"},
+	{"internal/store/parts", "SetManualRetention"},
+	{"internal/base/fsutil", "SetSteady"},
+}
 
 func methodSymbol(dir, name string) symbol {
 	if token.IsExported(name) {
@@ -150,7 +155,8 @@ func (b *blackBox) exclude(d *declaration) {
 }
 
 func (b *blackBox) isInternal(s symbol) bool {
-	if strings.HasPrefix(s.dir, helperPrefix) || slices.Contains(formatPackages, s.dir) || s == setNetwork {
+	isAllowed := slices.Contains(formatPackages, s.dir) || slices.Contains(switches, s)
+	if isAllowed || strings.HasPrefix(s.dir, helperPrefix) {
 		return b.internal[s]
 	}
 	return b.internal[s] || s == runtimeStack || strings.Contains("/"+s.dir, "/internal/")

@@ -119,7 +119,11 @@ func makeWorkspace(root string, b *blackBox) error {
 		text, isSelected := remainders[name]
 		switch {
 		case isSelected:
-			text = bytes.ReplaceAll(text, []byte(modulePath+"/"+setNetwork.dir), []byte(networkModule))
+			for _, s := range switches {
+				if bytes.Contains(text, []byte(path.Base(s.dir)+"."+s.name+"(")) {
+					text = bytes.ReplaceAll(text, []byte(modulePath+"/"+s.dir), []byte(switchModule+"/"+s.name))
+				}
+			}
 		case slices.Contains(releasedPackages, path.Dir(name)):
 			return os.Remove(filepath.Join(root, name))
 		case !strings.HasPrefix(name, "internal/"):
@@ -143,25 +147,28 @@ func makeWorkspace(root string, b *blackBox) error {
 	if _, err := outputOf(root, "go", "mod", "edit", "-module", releasedModule); err != nil {
 		return err
 	}
-	network := filepath.Join(root, "network")
-	if err := writeNetworkModule(network); err != nil {
+	switchDir := filepath.Join(root, "switches")
+	if err := writeSwitchModule(switchDir); err != nil {
 		return err
 	}
-	_, err = outputOfCommand(goInWorkspace(root, ".", "work", "init", ".", network, sourceDir))
+	_, err = outputOfCommand(goInWorkspace(root, ".", "work", "init", ".", switchDir, sourceDir))
 	return err
 }
 
-// networkModule lies below modulePath, so it may import an internal package of the working tree.
-const networkModule = modulePath + "/released/network"
+// switchModule lies below modulePath, so it may import an internal package of the working tree.
+const switchModule = modulePath + "/released/switches"
 
-// writeNetworkModule writes a module that offers the working tree's setNetwork. Most tests of node need that function,
-// and the release's own version does not accept the options of the working tree.
-func writeNetworkModule(dir string) error {
-	source := `package network; import "` + modulePath + "/" + setNetwork.dir + `"; var Set = network.Set`
-	return os.CopyFS(dir, fstest.MapFS{
-		"go.mod":     {Data: []byte("module " + networkModule)},
-		"network.go": {Data: []byte(source)},
-	})
+// writeSwitchModule writes a module that offers the working tree's switches. Most tests need them, and the release's
+// own versions have no effect on the working tree.
+func writeSwitchModule(dir string) error {
+	files := fstest.MapFS{"go.mod": {Data: []byte("module " + switchModule)}}
+	for _, s := range switches {
+		name := path.Base(s.dir)
+		source := "package " + name + `; import "` + modulePath + "/" + s.dir + `"`
+		source += "; var " + s.name + " = " + name + "." + s.name
+		files[s.name+"/switch.go"] = &fstest.MapFile{Data: []byte(source)}
+	}
+	return os.CopyFS(dir, files)
 }
 
 // goInWorkspace returns a go command for a directory of the workspace.

@@ -1,8 +1,6 @@
 package parts
 
-import (
-	"github.com/warmlog/warmlog/internal/store/retention"
-)
+import "github.com/warmlog/warmlog/internal/store/retention"
 
 // Setup has the options of a store that only the packages of this module set.
 type Setup struct {
