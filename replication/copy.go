@@ -40,6 +40,9 @@ type copier struct {
 	awaitsAnnouncement bool               // the master is of an earlier release
 	announced          int64              // the version of its last announcement
 
+	shown     int64 // the last high watermark of the other node, or 0
+	isShowDue bool  // the store has not got it yet
+
 	placed   atomic.Bool   // the other node has said where the log continues
 	from     int64         // there; written before placed
 	next     int64         // physical offset of the next byte
@@ -203,8 +206,14 @@ func (c *copier) records(ctx context.Context, b []byte) error {
 			}
 		}
 	}
+	// Appends wait for the acknowledgement, so it goes ahead of a high watermark that only shows earlier records. That
+	// saves a lone writer about 5 % of its time. The first one and a lower one must hide these records, and come first.
+	showsEarlier := c.end == 0 && c.shown > 0 && c.shown <= h.visible && h.visible <= h.off
 	if c.purpose == toFollow || len(b) > 0 { // a log that sends no records may be another one
-		if err := c.n.log.SetVisibleLimit(h.visible); err != nil {
+		c.shown, c.isShowDue = h.visible, true
+	}
+	if !showsEarlier || len(b) == 0 {
+		if err := c.show(); err != nil {
 			return err
 		}
 	}
@@ -212,10 +221,24 @@ func (c *copier) records(ctx context.Context, b []byte) error {
 		c.complete = c.purpose == toComplete // see serveMissing
 		return nil
 	}
+	return cmp.Or(c.store(ctx, h.off, b), c.show())
+}
+
+// show passes the last high watermark of the other node to the store, unless that has it.
+func (c *copier) show() error {
+	if !c.isShowDue {
+		return nil
+	}
+	c.isShowDue = false
+	return c.n.log.SetVisibleLimit(c.shown)
+}
+
+// store appends the bytes at a physical offset, and acknowledges them.
+func (c *copier) store(ctx context.Context, off int64, b []byte) error {
 	if err := c.rate.wait(ctx, len(b)); err != nil { // the master waits, too: no buffer grows
 		return err
 	}
-	if err := c.append(ctx, h.off, b); err != nil {
+	if err := c.append(ctx, off, b); err != nil {
 		return err
 	}
 	c.link.peer.bytes.Add(int64(len(b)))

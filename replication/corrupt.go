@@ -80,7 +80,8 @@ func (c *copier) corrupt(ctx context.Context, b []byte) error {
 		return errors.Join(wire, err)
 	}
 	if c.purpose == toFollow {
-		if err := c.n.log.SetVisibleLimit(max(part.Visible, 0)); err != nil {
+		c.shown, c.isShowDue = max(part.Visible, 0), true
+		if err := c.show(); err != nil {
 			return err
 		}
 	}

@@ -49,6 +49,9 @@ func (c *copier) writeOrFree(ctx context.Context, off int64, b []byte) error {
 	if !errors.Is(err, warmlog.ErrNoSpace) {
 		return err
 	}
+	if err := c.show(); err != nil { // a trim frees space only once it is visible
+		return err
+	}
 	if deleted, _ := c.n.log.Retain(ctx); len(deleted) == 0 { // the store's own runs report a failure
 		return err
 	}

@@ -34,6 +34,10 @@ type master struct {
 	rise      atomic.Pointer[rise] // nil unless the number of slaves has risen since open was set last
 	rejoinBy  atomic.Int64         // clock time until which appends wait for the slaves that a rise has disconnected
 
+	// closed is notified when open is reset. Each node waits for that all the time, and Node.changed would wake it for
+	// each acknowledgement.
+	closed wake.Point
+
 	mu     sync.Mutex
 	peers  map[string]*peer // the last connection of each slave, by name; guarded by mu
 	slaves []core.Slave     // a buffer of count; guarded by mu
@@ -125,6 +129,7 @@ func (m *master) close() {
 	m.serves.Store(false)
 	m.open.Store(false)
 	m.waiters.Load().close()
+	m.closed.Changed()
 	m.n.changed.Changed()
 }
 

@@ -274,7 +274,7 @@ func (n *Node) WaitForSlaves(ctx context.Context) error {
 
 // WaitSuperseded waits until the node is no longer a master that accepts messages. The error is that of ctx.
 func (n *Node) WaitSuperseded(ctx context.Context) error {
-	return n.changed.Wait(ctx, func() bool { return !n.master.open.Load() })
+	return n.master.closed.Wait(ctx, func() bool { return !n.master.open.Load() })
 }
 
 // wait waits for a condition. If the node is closed before, the error is ErrClosed.

@@ -61,12 +61,12 @@ func TestPlantedBugs(t *testing.T) {
 	t.Parallel()
 	planted.Check(t, []planted.Bug{
 		{Name: "acknowledge before write", Test: "TestOneConnectionCopiesWholeLog", Program: "replication",
-			Edits: []planted.Edit{{File: "replication/copy.go", Old: "\tif err := c.append(ctx, h.off, b); err != nil {", New: `
+			Edits: []planted.Edit{{File: "replication/copy.go", Old: "\tif err := c.append(ctx, off, b); err != nil {", New: `
 				if planted("acknowledge before write") {
-					_ = c.link.send(ack{written: h.off + int64(len(b))}.frame())
+					_ = c.link.send(ack{written: off + int64(len(b))}.frame())
 					pause()
 				}
-				if err := c.append(ctx, h.off, b); err != nil {`}}},
+				if err := c.append(ctx, off, b); err != nil {`}}},
 		{Name: "drop a frame", Test: "TestOneConnectionCopiesWholeLog", Program: "replication",
 			Edits: []planted.Edit{{File: "replication/feed.go", Old: "type feed struct {", New: "type feed struct { blocks int"},
 				{File: "replication/feed.go", Old: "\tif err := f.link.send(block); err != nil {", New: `
