@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
+	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
@@ -224,6 +225,33 @@ func TestEmptySlaveAcknowledgesWhereItsMasterBegins(t *testing.T) {
 		storetest.Must(t, err)
 		if got, err := decodeAck(b); err != nil || got.written != from || got.flushed != from {
 			t.Errorf("%+v, %v", got, err)
+		}
+	})
+}
+
+// The high watermark falls when a master that was alone needs its slave again.
+func TestSlaveShowsWhatTheWatermarkOfEachFrameAllows(t *testing.T) {
+	t.Parallel()
+	source := masterWithRecords(t)
+	log := make([]byte, source.log.Ends().Written)
+	_, err := source.log.ReadRaw(0, log)
+	storetest.Must(t, err)
+	synctest.Test(t, func(t *testing.T) {
+		n, l, _ := connectEmptySlave(t)
+		discardFrames(l)
+		storetest.Must(t, l.sendJSON(kindWelcome, welcome{Name: "master", SegmentSize: 4096, StartOver: true}))
+		for off, end := int64(0), int64(len(log)); off < end; {
+			size, _ := message.Size(log[off:])
+			next, visible := off+int64(size), off
+			if off == 0 {
+				visible = end
+			}
+			storetest.Must(t, l.send(logFrame(off, visible, log[off:next])))
+			synctest.Wait()
+			if got := n.log.Ends(); got.Written != next || got.Visible != min(visible, next) {
+				t.Fatalf("after a record up to %d with the high watermark %d, the slave has %+v", next, visible, got)
+			}
+			off = next
 		}
 	})
 }
