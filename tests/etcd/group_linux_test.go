@@ -57,6 +57,7 @@ func newMember(t *testing.T, name string) *member {
 func (m *member) open(lease replication.Lease) {
 	m.t.Helper()
 	m.options.Replication.Lease = lease
+	testport.AwaitClosed(m.t, m.options.Replication.Listen)
 	n, err := node.Open(m.t.Context(), m.dir, m.options)
 	must(m.t, err)
 	m.t.Cleanup(func() { _ = n.Close() })
