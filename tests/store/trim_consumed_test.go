@@ -307,3 +307,22 @@ func checkIdleQueues(t *testing.T, queues int32) {
 		t.Errorf("a check of %d queues reads %d times, and writes %d bytes", queues, cost.Calls, grown)
 	}
 }
+
+func TestProgressSparesEachTopicWhileTheGroupsOfANodeAreUnknown(t *testing.T) {
+	t.Parallel()
+	const jobs = 400
+	o, owner := trimOptions(), &offsetOwner{beforeTrim: func([]consumequeue.Named) error { return nil }}
+	parts.SetupOf(&o).Groups = owner
+	s := storetest.Create(t, t.TempDir(), o)
+	addKeyed(t, s, "audit", 0, 1)
+	addKeyed(t, s, "jobs", 0, jobs)
+	must(t, s.SetRetention(warmlog.Retention{MaxBytes: s.Stats().Written}))
+	for below := range int64(jobs) {
+		must(t, s.Trim(t.Context(), "jobs", 0, below+1))
+	}
+	retain(t, s)
+	hasBounds(t, s, "audit", 0, 0, 1)
+	owner.isKnown.Store(true)
+	retain(t, s)
+	hasBounds(t, s, "audit", 0, 1, 1)
+}
