@@ -61,7 +61,8 @@ func TestPlantedBugs(t *testing.T) {
 	t.Parallel()
 	planted.Check(t, []planted.Bug{
 		{Name: "acknowledge before write", Test: "TestOneConnectionCopiesWholeLog", Program: "replication",
-			Edits: []planted.Edit{{File: "replication/copy.go", Old: "\tif err := c.append(ctx, off, b); err != nil {", New: `
+			Edits: []planted.Edit{{File: "replication/copy.go",
+				Old: "\tif err := c.append(ctx, off, b); err != nil {", New: `
 				if planted("acknowledge before write") {
 					_ = c.link.send(ack{written: off + int64(len(b))}.frame())
 					pause()
