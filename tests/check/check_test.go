@@ -86,7 +86,7 @@ func newSample(t *testing.T) *sample {
 func newSampleWithTests(t *testing.T) *sample {
 	long.Test(t)
 	s := newSample(t)
-	for _, name := range []string{"plain", "tests/crash", "tests/cluster", "tests/upgrade"} {
+	for _, name := range []string{"plain", "tests/crash", "tests/cluster", "tests/upgrade", "tests/repo"} {
 		s.write(name+"/sample_test.go", strings.ReplaceAll(sampleTests, "PACKAGE", filepath.Base(name)))
 	}
 	for _, name := range []string{"offline", "tests/faults", "tests/compat", "tests/install"} {
@@ -162,16 +162,19 @@ func TestOptionsChooseTests(t *testing.T) {
 	unmarked, withLong := []string{"Plain", "WithoutRace"}, []string{"Plain", "WithoutRace", "Long"}
 	for arguments, want := range map[string][]string{
 		"--quick": slices.Concat(
-			runs("plain", true, unmarked...), runs("cluster", true, unmarked...), runs("upgrade", true, unmarked...)),
+			runs("plain", true, unmarked...), runs("cluster", true, unmarked...), runs("upgrade", true, unmarked...),
+			runs("repo", true, unmarked...)),
 		"--all": slices.Concat(
 			runs("plain", false, withLong...), runs("crash", false, withLong...), runs("cluster", false, withLong...),
-			runs("upgrade", false, unmarked...)),
+			runs("upgrade", false, unmarked...), runs("repo", false, withLong...)),
 		"--only compat,releases": runs("upgrade", false, withLong...),
 		"--strict --only tests,crashes": slices.Concat(
 			runs("plain", true, "Plain"), runs("plain", false, "WithoutRace", "Long", "Strict"),
-			runs("crash", false, withLong...), runs("crash", false, "Strict")),
+			runs("crash", false, withLong...), runs("crash", false, "Strict"),
+			runs("repo", false, withLong...), runs("repo", false, "Strict")),
 		"--full --only tests": slices.Concat(
-			runs("plain", true, "Plain"), runs("plain", false, withLong...), runs("plain", false, "Strict", "Full")),
+			runs("plain", true, "Plain"), runs("plain", false, withLong...), runs("plain", false, "Strict", "Full"),
+			runs("repo", false, withLong...), runs("repo", false, "Strict", "Full")),
 	} {
 		t.Run(arguments, func(t *testing.T) {
 			if strings.HasPrefix(arguments, "--strict") || strings.HasPrefix(arguments, "--full") {

@@ -11,12 +11,15 @@ import (
 	"testing/fstest"
 )
 
-// chanceCauses are ways to write a test that fails by chance, each with the helper to use instead.
+// chanceCauses are ways to write a test that fails by chance, each with the helper to use instead. A pattern that
+// begins with a fixed text is found many times faster.
 var chanceCauses = []struct {
 	pattern *regexp.Regexp
 	helper  string
 }{
-	{regexp.MustCompile(`testing\.AllocsPerRun\(|\.(TotalAlloc|Mallocs)\b`), "package allocs"},
+	{regexp.MustCompile(`testing\.AllocsPerRun\(`), "package allocs"},
+	{regexp.MustCompile(`\.TotalAlloc\b`), "package allocs"},
+	{regexp.MustCompile(`\.Mallocs\b`), "package allocs"},
 	{regexp.MustCompile(`net\.Listen\("tcp", "[^"]*:0"\)`), "testport.Listen"},
 }
 
