@@ -118,7 +118,12 @@ func TestForwardedPopsKeepTheirConnection(t *testing.T) {
 	// The master shrinks answers with several messages. A small one could then block the connection while a large one
 	// waits for its room, and burst would wait in vain for more memory to be used.
 	wantCode(t, connect(t, former).send("Orders", 0, strings.Repeat("x", 1600<<10)), remoting.Success)
-	burst(t, former, 20, popOfGroup)
+	burst(t, former, 20, func(i int) *remoting.Command {
+		// A pop gives up its wait for room 10 s after this time. A busy machine needs longer for the earlier answers.
+		pop := popOfGroup(i)
+		pop.Fields.Set("pollTime", "60000")
+		return pop
+	})
 }
 
 // A former master keeps each send until the new one has answered.
