@@ -11,16 +11,18 @@ import (
 
 const smallTable = 16 << 10
 
-// fillTable repeats a request with new numbers until it is refused, and checks that refusal.
-func fillTable(t *testing.T, request func(i int) *remoting.Command) {
+// fillTable repeats a request with new numbers until it is refused, and checks that refusal. It returns the refused
+// number.
+func fillTable(t *testing.T, request func(i int) *remoting.Command) int {
 	t.Helper()
 	for i := range smallTable {
 		if a := request(i); a.Code != remoting.Success {
 			wantFullTable(t, "the last request", a)
-			return
+			return i
 		}
 	}
 	t.Fatal("the table has no limit")
+	return 0
 }
 
 func wantFullTable(t *testing.T, what string, a *remoting.Command) {
@@ -40,12 +42,16 @@ func TestRequestsAreRefusedIfTheirGroupOrTopicDoesNotFit(t *testing.T) {
 		"topics": func(c client, i int) *remoting.Command { return c.send(fmt.Sprintf("T%060d", i), 0, "x") },
 	} {
 		t.Run(table, func(t *testing.T) {
-			c := connect(t, open(t, broker.Options{MaxTable: smallTable}))
+			b := open(t, broker.Options{MaxTable: smallTable})
+			c := connect(t, b)
 			sent := c.send("Orders", 0, "x")
 			c.consumer("billing", "Orders")
-			fillTable(t, func(i int) *remoting.Command { return fill(c, i) })
-			c.succeeds(c.ask(remoting.DeleteGroup, "", "groupName", "none")) // its save measures, which can make room
-			fillTable(t, func(i int) *remoting.Command { return fill(c, i) })
+			// A save measures the table, which can make room. So the table is full only if it takes nothing after one.
+			for before, entries := -1, 0; entries > before; {
+				must(t, b.SaveTables())
+				before, entries = entries, fillTable(t, func(i int) *remoting.Command { return fill(c, i) })
+			}
+			must(t, b.SaveTables()) // as the broker may at any time
 
 			late := strings.Repeat("late", 30)
 			wantFullTable(t, "heartbeat", c.ask(remoting.HeartBeat, heartbeatOf("ann", "Orders", late, "billing")))
