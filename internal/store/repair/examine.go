@@ -64,6 +64,12 @@ func (r *Repairer) examine(ctx context.Context, suspects []int64, limit int) (er
 		_, isListed := r.list.At(off)
 		return isListed || off < r.log.Min() || off >= r.o.Appender.Written() || time.Since(r.cleared[off]) < clearedFor
 	})
+	if len(suspects) == 0 {
+		return nil
+	}
+	// Only the queue of a record shows some corruption, and dispatch suspects a record before the end of its batch.
+	r.o.Dispatcher.CatchUp()
+	dispatched := r.o.Dispatcher.Offset()
 	slices.Sort(suspects)
 	var found []corrupt.Range
 	for rest := suspects; len(rest) > 0 && len(found) < room; {
@@ -80,7 +86,7 @@ func (r *Repairer) examine(ctx context.Context, suspects []int64, limit int) (er
 		clear(r.cleared)
 	}
 	for _, off := range suspects {
-		if _, ok := r.list.At(off); !ok {
+		if _, ok := r.list.At(off); !ok && off < dispatched {
 			r.cleared[off] = time.Now()
 		}
 	}
