@@ -77,8 +77,9 @@ type Retention struct {
 	//
 	// For this rule, a topic without groups has no unread messages, unless you consume it with [Store.Trim] and the log
 	// still has such a trim. Its messages then count as unread while no producer appends. So do those of any topic
-	// while the groups of a node are unknown, as during its start. All messages count as unread while the store may
-	// have work queues and no scheduler is open. A slave applies the same rules to its own log.
+	// while the groups of a node are unknown, as during its start, and those in segments that a release up to 0.6 has
+	// written. All messages count as unread while the store may have work queues and no scheduler is open. A slave
+	// applies the same rules to its own log.
 	MaxBytes int64
 	// WarnAbove sets the condition [DiskWarning] while a file system of the store is fuller than this percentage. 0:
 	// never.
@@ -308,6 +309,7 @@ func (s *Store) openRetention() error {
 		Timeline: s.timeline, Records: s.bulkRecords(), Trimmer: retentionHost{s},
 		Progress: s.groups, NodeGroups: parts.SetupOf(o).NodeGroups, KeyWindow: o.Deduplication.Window,
 		Paused: o.PauseRetention, FixedSegmentSize: o.SegmentSize != 0, Closing: s.run.Done(),
+		Inherited:      s.state.Last().Inherited,
 		Expiring:       retentionEvent(o.Events.Expiring, publicExpired),
 		Expired:        retentionEvent(o.Events.Expired, publicExpired),
 		UnreadExpiring: retentionEvent(o.Events.UnreadExpiring, publicMessages),

@@ -53,6 +53,9 @@ type State struct {
 	Fall       TimeFall
 	// Archived is set if the log may have an archive. The store then has format 3.
 	Archived bool
+	// Inherited is the last value of Durable that a release up to 0.6 has written, or 0. Retention keeps as much of the
+	// log below it as 0.6 would.
+	Inherited int64
 }
 
 // TimeFall describes where store times decreased last, because the clock was set back.
@@ -81,6 +84,9 @@ type TimeFall struct {
 //	88  8  xxhash64 of the bytes before
 //	96  288 the fields of [Derived] in their order; earlier releases write zeros here
 //	384 8  xxhash64 of all bytes before
+//	392 8  "warmold1"; the releases up to 0.6 write zeros from here on
+//	400 8  inherited
+//	408 8  xxhash64 of the 16 bytes before
 //
 // The third sector holds what changes with each message: the limit that replication sets for the high watermark, and
 // for read-only stores the offset of [StateFile.SetSynced].
@@ -100,6 +106,8 @@ const (
 	stateMagic     = "warmlog2"
 	archivedMagic  = "warmlog3"
 	watermarkMagic = "warmsee1"
+	inheritedMagic = "warmold1"
+	inheritedAt    = derivedHashAt + 8
 )
 
 func appendHash(b []byte) []byte { return binary.BigEndian.AppendUint64(b, xxhash.Sum64(b)) }
@@ -137,7 +145,9 @@ func (s State) encode(seq uint64) []byte {
 	for _, v := range []int64{s.Fall.Highest, s.Fall.Back, s.Fall.Pos} {
 		b = be.AppendUint64(b, uint64(v))
 	}
-	return appendHash(b)[:sector]
+	b = appendHash(b)[:sector]
+	copy(b[inheritedAt:], encodeOffset(inheritedMagic, s.Inherited))
+	return b
 }
 
 // magicOf returns the magic number that a slot must have, unless it has format 1.
@@ -159,6 +169,10 @@ func decodeState(b []byte) (s State, seq uint64) {
 		Mode: Mode(f[48]), Fall: TimeFall{at(56), at(64), at(72)}, Archived: magicOf(b) == archivedMagic}
 	for i, on := range s.flags() {
 		*on = f[49]&(1<<i) != 0
+	}
+	s.Inherited = s.Durable
+	if off, ok := decodeOffset(b[inheritedAt:], inheritedMagic); ok {
+		s.Inherited = off
 	}
 	if s.Durable < 0 || s.Dispatched < 0 || s.Indexed < 0 || s.TruncateTo < 0 {
 		return s, 0

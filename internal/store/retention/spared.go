@@ -20,7 +20,8 @@ import (
 //     Limits.DeleteAbove a segment is spared only while no producer appends. The same holds once the log has taken half
 //     of the space that Limits.MaxBytes leaves free, because users size their disks by that limit.
 //   - The messages of a topic without groups may never be read. They count only if the user consumes the topic by
-//     trimming it, or a group may be unknown, and only while no producer appends.
+//     trimming it, or a group may be unknown, and only while no producer appends. Release 0.6 counted all of them,
+//     and an upgrade must delete nothing. So they also count in the segments that the store has inherited.
 
 const (
 	// maxGrowth suffices for four groups that take and acknowledge the smallest messages one at a time.
@@ -91,9 +92,10 @@ func (r *run) mayBeUnread(ctx context.Context, f *findings, readers []reader, is
 			isRead[one.queue.Topic()] = true
 		}
 	}
-	mayHaveGroup, isTrimmed := j.mayHaveGroups() || f.lacksNodeGroups, r.options.Trims.TrimmedByUser()
+	allCount := j.mayHaveGroups() || f.lacksNodeGroups || f.oldest.From < r.options.Inherited
+	isTrimmed := r.options.Trims.TrimmedByUser()
 	keeper, err := r.findKeeper(ctx, f.oldest.end(), func(topic string) bool {
-		return !trim.IsSystemTopic(topic) && !isRead[topic] && (mayHaveGroup || isTrimmed[topic])
+		return !trim.IsSystemTopic(topic) && !isRead[topic] && (allCount || isTrimmed[topic])
 	})
 	return keeper != "", err
 }
