@@ -14,7 +14,8 @@ func TestUpgradeKeepsTheSegmentsThatTheLastReleaseSpares(t *testing.T) {
 	t.Parallel()
 	const jobs, limit = 1000, 192 << 10
 	tool, dir, ctx := lastRelease.tool(t), t.TempDir(), t.Context()
-	o := storetest.ManualRetention(warmlog.Options{SegmentSize: 16 << 10, Retention: warmlog.Retention{MaxBytes: limit}})
+	o := storetest.ManualRetention(warmlog.Options{SegmentSize: 16 << 10})
+	o.Retention.MaxBytes = limit
 	s := storetest.Create(t, dir, o)
 	appendTo := func(topic string) {
 		_, err := s.Append(ctx, storetest.Message(topic, 0, 0, 1))

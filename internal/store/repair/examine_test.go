@@ -29,7 +29,8 @@ func (slowDispatch) ColdRead(int, time.Duration) {}
 func (slowDispatch) Synced(time.Duration)        {}
 
 func (d slowDispatch) Dispatched(int) {
-	waitfor.True(d.r.t, "the examination", func() bool { return !d.r.repairer().List().HasSuspects() && !isExamining() })
+	list := d.r.repairer().List()
+	waitfor.True(d.r.t, "the examination", func() bool { return !list.HasSuspects() && !isExamining() })
 }
 
 // Only its queue shows that the queue offset of a record is corrupt. So the record looks intact before its dispatch.
