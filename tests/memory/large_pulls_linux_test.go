@@ -67,24 +67,27 @@ func (f *watchingFilter) MatchRecord(_ int64, v *message.View) bool {
 	return v.QueueOffset() < f.below
 }
 
+// All stores share the pools of buffers. So no other read may run during the check: it could take the released buffer.
 func TestReleasedBatchKeepsNothingOfItsRecords(t *testing.T) {
 	rows := map[string]int64{"all accepted": 600, "the last ones rejected": 100, "all rejected": 0}
-	storetest.Each(t, rows, func(t *testing.T, below int64) {
+	for name, below := range rows {
 		s, readers := openBacklog(t, 1, 600, warmlog.Options{})
 		filter, request := &watchingFilter{below: below}, readers[0].Request
 		request.Filter = filter
 		var b getmessage.Batch
 		if must(t, s.Get(t.Context(), &request, &b)); len(filter.seen) == 0 {
-			t.Fatal("the pull has read no record")
+			t.Fatalf("%s: the pull has read no record", name)
 		}
 		b.Release()
+		must(t, s.Close()) // ends its read-ahead
 		runtime.GC()
 		runtime.GC() // the second one empties the pools of buffers
 		for i, record := range filter.seen {
 			if record.Value() != nil {
-				t.Fatalf("record %d is still in memory", i)
+				t.Errorf("%s: record %d is still in memory", name, i)
+				break
 			}
 		}
 		runtime.KeepAlive(&b)
-	})
+	}
 }
