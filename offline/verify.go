@@ -121,7 +121,10 @@ type verifier struct {
 	ext      bool // there are ext files, to which a tag code may point
 
 	begin, end int64      // physical offsets of the log, at the start of the verification
-	gaps       [][2]int64 // parts of the log without a valid record, by physical offset
+	gaps       [][2]int64 // parts of the log that are corrupt, or were deleted before their turn, by physical offset
+	// unplaced is an upper limit of the records so far whose place in a queue is unknown: those that fit into the gaps,
+	// and the misnumbered ones.
+	unplaced int64
 	// reported has the physical offsets of records that do not match their queue.
 	reported map[int64]bool
 	// atTail is set for the last record of a store that was not closed. Bytes that no checksum covers may be missing
@@ -141,12 +144,12 @@ func (v *verifier) log(ctx context.Context, progress func(warmlog.Progress)) err
 	begin, end := v.store.Bounds()
 	v.end = end
 	v.result.Segments, v.result.Bytes = len(v.store.Segments()), end-begin
-	next, gap := begin, false // where the next record should begin, and whether corruption was found there
+	next, isCorrupt := begin, false // where the next record should begin, and whether corruption was found there
 	newest := int64(0)
 	for rec, err := range v.store.Records(ctx, begin) {
 		var c *message.CorruptionError
 		if errors.As(err, &c) {
-			gap = true
+			isCorrupt = true
 			v.report(c)
 			continue
 		}
@@ -154,11 +157,8 @@ func (v *verifier) log(ctx context.Context, progress func(warmlog.Progress)) err
 			return err
 		}
 		pos := rec.PhysicalOffset()
-		if gap {
-			v.gap(next, pos)
-			gap = false
-		}
-		next = pos + int64(rec.Size())
+		v.skip(next, pos, isCorrupt)
+		next, isCorrupt = pos+int64(rec.Size()), false
 		if v.result.Records++; v.result.Records%1024 == 0 {
 			report(progress, "verifying", pos-begin, end-begin)
 		}
@@ -172,9 +172,7 @@ func (v *verifier) log(ctx context.Context, progress func(warmlog.Progress)) err
 			return err
 		}
 	}
-	if gap {
-		v.gap(next, end)
-	}
+	v.skip(next, end, isCorrupt)
 	return nil
 }
 
@@ -197,8 +195,17 @@ func (v *verifier) obstacles() error {
 	return err
 }
 
-func (v *verifier) gap(from, to int64) {
+// skip notes that the scan has returned no record between two physical offsets. If these bytes are corrupt, or the
+// retention of a running store has deleted them, queues and index can rightly have entries for them.
+func (v *verifier) skip(from, to int64, isCorrupt bool) {
+	if from >= to {
+		return
+	}
+	if begin, _ := v.store.Bounds(); !isCorrupt && from >= begin {
+		return // the blank at the end of a segment
+	}
 	v.gaps = append(v.gaps, [2]int64{from, to})
+	v.unplaced += (to - from) / message.MinSize
 	v.index.Gap(from, to)
 }
 

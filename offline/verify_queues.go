@@ -29,6 +29,7 @@ type queueCheck struct {
 	missing string // the missing file that was reported last
 	// unsynced is the queue offset of the first entry that the next checkpoint writes, or math.MaxInt64.
 	unsynced int64
+	unplaced int64 // verifier.unplaced at the last record of the queue
 }
 
 // isUnfinished reports whether a crash explains the wrong size of a file of the queue: the next checkpoint writes the
@@ -161,7 +162,7 @@ func (v *verifier) entry(c *queueCheck, rec *message.View, pos, off int64) {
 	if first := c.files.First(); c.next < 0 && e.Offset != pos && c.names(first, pos) {
 		c.next = first // no record precedes this one, whose queue offset is corrupt
 	}
-	continues := c.next < 0 || off == c.next
+	continues := v.continues(c, pos, off)
 	switch {
 	case exists && v.matches(e, rec, pos):
 		v.result.Entries++
@@ -192,7 +193,17 @@ func (v *verifier) entry(c *queueCheck, rec *message.View, pos, off int64) {
 		v.misnumbered(pos)
 		return
 	}
-	c.next = off + 1
+	c.next, c.unplaced = off+1, v.unplaced
+}
+
+// continues reports whether the record at pos, with the queue offset off, can follow the last one of its queue. It may
+// skip an offset for each unplaced record between the two, unless the files of the queue have it as the very next one.
+func (v *verifier) continues(c *queueCheck, pos, off int64) bool {
+	if c.next < 0 || off == c.next {
+		return true
+	}
+	maxSkipped := v.unplaced - c.unplaced
+	return off > c.next && off-c.next <= maxSkipped && !c.names(c.next, pos)
 }
 
 // isDeleted reports whether an entry belongs to a message that was deleted.
@@ -231,6 +242,7 @@ func (v *verifier) isUnfinished(e consumequeue.Entry, rec *message.View, pos int
 func (v *verifier) misnumbered(pos int64) {
 	v.report(inLog(v.store, pos, ErrMisnumbered))
 	v.reported[pos] = true
+	v.unplaced++
 }
 
 // unmatched handles the entries of a queue that no record matched.

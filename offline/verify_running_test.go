@@ -3,6 +3,8 @@ package offline_test
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"sync/atomic"
 	"testing"
 
@@ -73,5 +75,97 @@ func TestVerifyAcceptsQueueFilesThatGoMeanwhile(t *testing.T) {
 			return s
 		}
 		verifyBeside(t, create, func(s *warmlog.Store) { storetest.Must(t, remove(t.Context(), s)) })
+	})
+}
+
+// appendKeyed appends three segments of messages with keys, to two queues in turn.
+func appendKeyed(t *testing.T, s *warmlog.Store) (placed []warmlog.Appended) {
+	t.Helper()
+	for i := range int32(48) {
+		m := &message.Message{Topic: "orders", QueueID: i % 2, Keys: fmt.Sprint("order-", i), Body: make([]byte, 4000)}
+		at, err := s.Append(t.Context(), m)
+		storetest.Must(t, err)
+		placed = append(placed, at)
+	}
+	storetest.Must(t, s.Dispatch(t.Context()))
+	return placed
+}
+
+// Retention deletes segments that Verify has not read yet. The next record of a queue then does not follow the last
+// one, and the index has entries between them.
+func TestVerifyAcceptsThatRetentionOvertakesIt(t *testing.T) {
+	t.Parallel()
+	limit := func(t *testing.T, s *warmlog.Store) {
+		storetest.Must(t, s.SetRetention(warmlog.Retention{MaxBytes: 64 << 10}))
+	}
+	causes := map[string]func(*testing.T, *warmlog.Store){
+		"limit": limit,
+		"limit after appends": func(t *testing.T, s *warmlog.Store) {
+			appendKeyed(t, s)
+			limit(t, s)
+		},
+		"deleted topic": func(t *testing.T, s *warmlog.Store) {
+			storetest.Must(t, s.DeleteTopic(t.Context(), "orders"))
+		},
+		"topic that begins again": func(t *testing.T, s *warmlog.Store) {
+			storetest.Must(t, s.DeleteTopic(t.Context(), "orders"))
+			appendKeyed(t, s)
+		},
+	}
+	type setup struct{ hasCheckpoint, isReadOnly bool }
+	setups := map[string]setup{
+		"writer": {}, "writer after a checkpoint": {hasCheckpoint: true},
+		"reader": {isReadOnly: true}, "reader after a checkpoint": {hasCheckpoint: true, isReadOnly: true},
+	}
+	storetest.Each(t, causes, func(t *testing.T, cause func(*testing.T, *warmlog.Store)) {
+		storetest.Each(t, setups, func(t *testing.T, with setup) {
+			var writer *warmlog.Store
+			create := func() *warmlog.Store {
+				writer = storetest.Create(t, t.TempDir(), warmlog.Options{})
+				appendKeyed(t, writer)
+				if with.hasCheckpoint {
+					storetest.Must(t, writer.Checkpoint(t.Context()))
+				}
+				if with.isReadOnly {
+					return storetest.Open(t, writer.Dir(), warmlog.Options{})
+				}
+				return writer
+			}
+			verifyBeside(t, create, func(*warmlog.Store) {
+				cause(t, writer)
+				_, err := writer.Retain(t.Context())
+				storetest.Must(t, err)
+				if begin, _ := writer.Bounds(); begin < 2*writer.SegmentSize() {
+					t.Errorf("the log begins at %d, want two segments deleted", begin)
+				}
+			})
+		})
+	})
+}
+
+// Before a checkpoint, no queue entry shows whether the records after a corrupt one have the right queue offsets.
+func TestVerifyBlamesNoRecordForTheCorruptOneBeforeIt(t *testing.T) {
+	t.Parallel()
+	const inBody, inQueueOffset = 1000, 22 // bytes of a record
+	// Each row has the byte to flip by the number of its record. The records with even numbers are in one queue.
+	storetest.Each(t, map[string]map[int]int64{
+		"one body":                         {4: inBody},
+		"two bodies":                       {4: inBody, 6: inBody},
+		"a body and the next queue offset": {4: inBody, 6: inQueueOffset},
+		"one queue offset":                 {4: inQueueOffset},
+	}, func(t *testing.T, flips map[int]int64) {
+		s := storetest.Create(t, t.TempDir(), warmlog.Options{})
+		var want, got []int64
+		for i, at := range appendKeyed(t, s) {
+			if within, ok := flips[i]; ok {
+				storetest.FlipInLog(t, s.Dir(), s.SegmentSize(), at.PhysicalOffset+within)
+				want = append(want, at.PhysicalOffset)
+			}
+		}
+		_, err := offline.Verify(t.Context(), s, nil, func(c *message.CorruptionError) { got = append(got, c.Offset) })
+		storetest.Must(t, err)
+		if !slices.Equal(got, want) {
+			t.Errorf("found corruption at %v, want %v", got, want)
+		}
 	})
 }
