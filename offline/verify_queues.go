@@ -124,6 +124,8 @@ func (v *verifier) record(rec *message.View, pos int64) error {
 			v.stale++
 		case c == nil && v.hasQueue(name): // a writer has created it since
 			v.behind++
+		case c == nil && v.isRemoved(name, pos): // a writer has created and deleted it since
+			v.stale++
 		case c == nil || p.Offset < 0:
 			v.misnumbered(pos)
 		default:
@@ -139,14 +141,23 @@ func (v *verifier) hasQueue(name consumequeue.Named) bool {
 	return slices.Contains(parts.Of(v.store).Queues.IDs(name.Topic), name.ID)
 }
 
+// isRemoved reports whether the record of a queue at a physical offset is deleted by now. It looks at the log last,
+// because a tombstone expires once retention has passed it.
+func (v *verifier) isRemoved(name consumequeue.Named, pos int64) bool {
+	return pos < parts.Of(v.store).Queues.DeletedBelow(name.Topic, name.ID) || pos < queueLog{v}.Min()
+}
+
 // isOutdated reports whether a mismatch is only the result of what a writer has done since the files of its queue were
-// listed. The writer has deleted the queue, or its retention has removed the file.
+// listed. The writer has deleted the queue, has given a new file its size, or its retention has removed the file.
 func (v *verifier) isOutdated(mismatch *message.CorruptionError) bool {
 	if v.comparing == nil {
 		return false
 	}
-	if errors.Is(mismatch.Err, consumequeue.ErrEntry) {
-		if _, err := os.Lstat(mismatch.File); errors.Is(err, fs.ErrNotExist) {
+	wasEmpty := errors.Is(mismatch.Err, layout.ErrFileSize) && mismatch.Offset == 0
+	if wasEmpty || errors.Is(mismatch.Err, consumequeue.ErrEntry) {
+		file, err := os.Lstat(mismatch.File)
+		hasGrown := wasEmpty && err == nil && file.Mode().IsRegular() && file.Size() > 0
+		if hasGrown || errors.Is(err, fs.ErrNotExist) {
 			return true
 		}
 	}

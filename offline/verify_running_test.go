@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -28,12 +29,18 @@ func (c *interrupter) Err() error {
 	return c.Context.Err()
 }
 
+// interruptAt returns a context that calls a function during a check for cancellation, counted from 1.
+func interruptAt(ctx context.Context, check int64, interrupt func()) *interrupter {
+	c := &interrupter{Context: ctx, interrupt: interrupt}
+	c.checksLeft.Store(check)
+	return c
+}
+
 // verifyBeside verifies new stores, each of which is changed at another point of the verification.
 func verifyBeside(t *testing.T, create func() *warmlog.Store, change func(*warmlog.Store)) {
 	for checks := int64(1); ; checks += 1 + checks/2 {
 		s := create()
-		ctx := &interrupter{Context: t.Context(), interrupt: func() { change(s) }}
-		ctx.checksLeft.Store(checks)
+		ctx := interruptAt(t.Context(), checks, func() { change(s) })
 		_, err := offline.Verify(ctx, s, nil, func(c *message.CorruptionError) {
 			t.Fatalf("with a change at check %d: %v", checks, c)
 		})
@@ -75,6 +82,47 @@ func TestVerifyAcceptsQueueFilesThatGoMeanwhile(t *testing.T) {
 			return s
 		}
 		verifyBeside(t, create, func(s *warmlog.Store) { storetest.Must(t, remove(t.Context(), s)) })
+	})
+}
+
+// duringScan is a check for cancellation at which Verify reads the first segment of createWithQueues.
+const duringScan = 100
+
+func TestVerifyAcceptsAQueueThatComesAndGoesMeanwhile(t *testing.T) {
+	t.Parallel()
+	for check := int64(1); check <= 5; check++ { // some lie between the list of the queues and the scan
+		s := createWithQueues(t)
+		ctx := interruptAt(t.Context(), check, func() { storetest.Append(t, s, "replies", 0, 0, 2) })
+		ctx = interruptAt(ctx, duringScan, func() { storetest.Must(t, s.DeleteTopic(t.Context(), "replies")) })
+		_, err := offline.Verify(ctx, s, nil, func(c *message.CorruptionError) {
+			t.Errorf("with a new queue at check %d: %v", check, c)
+		})
+		storetest.Must(t, err)
+	}
+}
+
+// A writer gives a new queue file its size after its name.
+func TestVerifyReportsAnEmptyQueueFileOnlyIfItStaysEmpty(t *testing.T) {
+	t.Parallel()
+	type row struct {
+		change func(path string) error
+		want   int64
+	}
+	storetest.Each(t, map[string]row{
+		"stays": {change: func(string) error { return nil }, want: 1},
+		"grows": {change: func(path string) error { return os.Truncate(path, 400) }},
+		"goes":  {change: os.Remove},
+	}, func(t *testing.T, r row) {
+		s := createWithQueues(t)
+		storetest.Must(t, s.Checkpoint(t.Context()))
+		path := queueFile(s.Dir(), 10) // beyond the end of the queue
+		storetest.Must(t, os.WriteFile(path, nil, 0o644))
+		ctx := interruptAt(t.Context(), duringScan, func() { storetest.Must(t, r.change(path)) })
+		v, err := offline.Verify(ctx, s, nil, func(c *message.CorruptionError) { t.Log(c) })
+		storetest.Must(t, err)
+		if v.Corruption != r.want {
+			t.Errorf("found %d mismatches, want %d", v.Corruption, r.want)
+		}
 	})
 }
 
