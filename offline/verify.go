@@ -121,6 +121,7 @@ type verifier struct {
 	ext      bool // there are ext files, to which a tag code may point
 
 	begin, end int64      // physical offsets of the log, at the start of the verification
+	listed     int64      // end of the log before the queues were listed
 	gaps       [][2]int64 // parts of the log that are corrupt, or were deleted before their turn, by physical offset
 	// unplaced is an upper limit of the records so far whose place in a queue is unknown: those that fit into the gaps,
 	// and the misnumbered ones.

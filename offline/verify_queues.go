@@ -62,6 +62,7 @@ func allQueues(s *warmlog.Store) []consumequeue.Named {
 
 // openQueues reads the bounds of the queues before the log is read, so that the log has all of their records.
 func (v *verifier) openQueues(ctx context.Context, dir string) error {
+	_, v.listed = v.store.Bounds()
 	names := allQueues(v.store)
 	p := parts.Of(v.store)
 	size := cmp.Or(consumequeue.FindFileSize(dir, names), p.Queues.FileSize()) // a writer may create the first file now
@@ -163,7 +164,10 @@ func (v *verifier) isOutdated(mismatch *message.CorruptionError) bool {
 	}
 	v.store.Replica().Ends() // finds the deletions of another process
 	name := consumequeue.Named{Topic: v.comparing.queue.Topic(), ID: v.comparing.queue.ID()}
-	return parts.Of(v.store).Queues.DeletedBelow(name.Topic, name.ID) > v.deleted[name]
+	if parts.Of(v.store).Queues.DeletedBelow(name.Topic, name.ID) > v.deleted[name] {
+		return true
+	}
+	return queueLog{v}.Min() > v.listed // all listed entries have expired, and so may the tombstone of such a deletion
 }
 
 // entry compares a record with its entry in one queue, which has the queue offset off. Where they differ, the

@@ -101,6 +101,26 @@ func TestVerifyAcceptsAQueueThatComesAndGoesMeanwhile(t *testing.T) {
 	}
 }
 
+func TestVerifyAcceptsADeletionWhoseTombstoneExpiresMeanwhile(t *testing.T) {
+	t.Parallel()
+	create := func() *warmlog.Store {
+		s := createWithQueues(t)
+		storetest.Must(t, s.Checkpoint(t.Context()))
+		return s
+	}
+	verifyBeside(t, create, func(s *warmlog.Store) {
+		storetest.Must(t, s.DeleteTopic(t.Context(), "orders"))
+		storetest.Append(t, s, "other", 0, 0, 500)
+		storetest.Append(t, s, "orders", 0, 0, 50) // into files with the names of the deleted ones
+		storetest.Must(t, s.SetRetention(warmlog.Retention{MaxBytes: 128 << 10}))
+		_, err := s.Retain(t.Context())
+		storetest.Must(t, errors.Join(err, s.Checkpoint(t.Context())))
+		if left := s.Deletions(); len(left) > 0 {
+			t.Errorf("the tombstones %v have not expired", left)
+		}
+	})
+}
+
 // A writer gives a new queue file its size after its name.
 func TestVerifyReportsAnEmptyQueueFileOnlyIfItStaysEmpty(t *testing.T) {
 	t.Parallel()
