@@ -90,11 +90,11 @@ var plantedBugs = []plantedBug{
 	}},
 	{name: "expire at half the age", seed: 114, edit: planted.Edit{
 		File: "internal/store/retention/expiry.go",
-		Old:  "if age == 0 || trim.IsSystemTopic(q.Topic()) {\n",
-		New: `if planted("expire at half the age") {
+		Old:  "age := ageOf(q.Topic())\n",
+		New: `age := ageOf(q.Topic())
+			if planted("expire at half the age") {
 				age /= 2
 			}
-			if age == 0 || trim.IsSystemTopic(q.Topic()) {
 			`,
 	}},
 	{name: "readers ignore trim points", seed: 114, edit: planted.Edit{
@@ -126,9 +126,9 @@ var plantedBugs = []plantedBug{
 			`,
 	}},
 	{name: "expiry is not reported", seed: 114, edit: planted.Edit{
-		File: "internal/store/retention/expiry.go",
-		Old:  "err = r.awaitPoints(ctx, term, wait)\n",
-		New: `err = r.awaitPoints(ctx, term, wait)
+		File: "internal/store/retention/removal.go",
+		Old:  "r.warnUnread(reports...)\n",
+		New: `r.warnUnread(reports...)
 			if planted("expiry is not reported") {
 				reports = nil
 			}

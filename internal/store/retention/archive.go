@@ -1,7 +1,6 @@
 package retention
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -127,15 +126,14 @@ func (m *Manager) AnnounceExpiry(
 	defer m.mu.Unlock()
 	r := &run{Manager: m, applied: ages.limits, origin: ages.origin}
 	term := m.options.Trimmer.Term()
-	reports, err := r.describeLosses(ctx, ages, losses)
-	for _, e := range reports {
-		err = cmp.Or(err, r.notify(m.options.UnreadExpiring, e))
-	}
-	points := make([]trim.Point, len(losses))
+	all := make([]removal, len(losses))
 	for i, l := range losses {
-		points[i] = trim.Point{Topic: l.Queue.Topic, QueueID: l.Queue.ID, Physical: l.Point}
+		point := trim.Point{Topic: l.Queue.Topic, QueueID: l.Queue.ID, Physical: l.Point}
+		all[i] = removal{Point: point, from: l.From, to: l.To, age: ages.Of(l.Queue.Topic)}
 	}
-	if err = cmp.Or(err, m.saveBeforeTrim(ctx, points), m.updateAges()); err != nil {
+	explain := func(last removal) Expired { return Expired{File: "archive", Why: whyOlder(last.age)} }
+	reports, err := r.announce(ctx, all, explain)
+	if err != nil {
 		return nil, err
 	}
 	hasChanged := !maps.Equal(m.Configured().TopicMaxAge, ages.origin.configured.TopicMaxAge)
@@ -145,11 +143,9 @@ func (m *Manager) AnnounceExpiry(
 	return func(ctx context.Context) {
 		m.mu.Lock() // the callbacks of the user come one by one
 		defer m.mu.Unlock()
-		r.trimAtOtherNodes(ctx, term, points)
-		for _, e := range reports {
-			m.warnUnread(&e)
-			_ = m.notify(m.options.UnreadExpired, e) // fails only if the store closes
-		}
+		r.trimAtOtherNodes(ctx, term, pointsOf(all))
+		r.warnUnread(reports...)
+		_ = r.notify(m.options.UnreadExpired, reports...) // fails only if the store closes
 	}, nil
 }
 
@@ -171,26 +167,4 @@ func (r *run) trimAtOtherNodes(ctx context.Context, term int64, points []trim.Po
 	if err != nil && ctx.Err() == nil { // the next expiry in each queue covers its point
 		o.Logger.Warn("cannot trim the expired messages of the archive; other nodes may still show them", "error", err)
 	}
-}
-
-// describeLosses returns a report for each age at which groups lose unread messages in the archive.
-func (r *run) describeLosses(ctx context.Context, ages ArchiveAges, losses []Loss) ([]Expired, error) {
-	byQueue := map[consumequeue.Named]Loss{}
-	for _, l := range losses {
-		byQueue[l.Queue] = l
-	}
-	readers, _, err := r.listReaders(ctx, func(string) bool { return true })
-	byAge := map[time.Duration][]Unread{}
-	for _, one := range readers {
-		l, age := byQueue[one.queue.Name()], ages.Of(one.queue.Topic())
-		if n := l.To - max(one.next, l.From); n > 0 {
-			byAge[age] = append(byAge[age], Unread{one.group, l.Queue.Topic, l.Queue.ID, n})
-		}
-	}
-	var reports []Expired
-	for _, age := range slices.Sorted(maps.Keys(byAge)) {
-		sortUnread(byAge[age])
-		reports = append(reports, Expired{File: "archive", Why: whyOlder(age), Unread: byAge[age]})
-	}
-	return reports, err
 }

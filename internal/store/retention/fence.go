@@ -140,13 +140,13 @@ func (f *Fence) begin(term int64) (end func()) {
 }
 
 // pass returns those of some trims that may be appended, and overwrites the list. The caller then calls settle.
-func (f *Fence) pass(all []consumedTrim) []consumedTrim {
+func (f *Fence) pass(term int64, all []removal) []removal {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	all = slices.DeleteFunc(all, func(t consumedTrim) bool { return f.setbacks[t.Topic] || f.holds[t.Topic] > 0 })
+	all = slices.DeleteFunc(all, func(t removal) bool { return f.setbacks[t.Topic] || f.holds[t.Topic] > 0 })
 	f.passed = make(map[consumequeue.Named]cut, len(all))
 	for _, t := range all {
-		f.trimmed[t.Topic], f.passed[t.Queue()] = true, t.cut
+		f.trimmed[t.Topic], f.passed[t.Queue()] = true, cut{t.to, term, t.generation}
 	}
 	return all
 }

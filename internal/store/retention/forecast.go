@@ -9,7 +9,6 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
-	"github.com/warmlog/warmlog/internal/store/view"
 )
 
 // Two decisions of replication depend on what the limits of one node would keep of a log that it does not have as a
@@ -62,7 +61,7 @@ func (r *run) firstUnread(ctx context.Context, all []*commitlog.Segment) int {
 	return sort.Search(len(all), func(i int) bool {
 		var unread []Unread
 		err := r.options.Host.WhileOpen(func() (err error) {
-			unread, err = countUnread(ctx, readers, firstInLog, func(view.Queue) int64 { return all[i].End() })
+			unread, err = countUnread(ctx, readers, all[i].End())
 			return err
 		})
 		return err != nil || len(unread) > 0

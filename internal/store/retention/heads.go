@@ -3,11 +3,13 @@ package retention
 import (
 	"context"
 	"maps"
+	"time"
 
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/timesearch"
 	"github.com/warmlog/warmlog/internal/store/age"
 	"github.com/warmlog/warmlog/internal/store/record"
+	"github.com/warmlog/warmlog/internal/store/trim"
 	"github.com/warmlog/warmlog/internal/store/view"
 )
 
@@ -72,6 +74,7 @@ type expirySearch struct {
 	heads  heads
 	clock  *age.Reading
 	queue  view.Queue
+	maxAge time.Duration
 	before int64 // ms since 1970
 	logMin int64 // physical offset where the log begins
 	// isOrdered is set if the store times of the log do not fall.
@@ -80,46 +83,52 @@ type expirySearch struct {
 	isOldBelow bool
 }
 
-// find returns the physical offset after the last of those messages, or 0 if readers get none of them any more. A
-// corrupt message expires with the next intact one.
-func (s expirySearch) find(ctx context.Context) (int64, error) {
-	point, err := s.findInLog(ctx)
-	if point > 0 || err != nil || !s.isOldBelow {
-		return point, err
+// boundary is the place after a message, in its queue and in the log. The zero value lies before all messages.
+type boundary struct{ off, physical int64 }
+
+// find returns those messages. ok is false if readers get none of them any more. A corrupt message expires with the
+// next intact one.
+func (s expirySearch) find(ctx context.Context) (_ removal, ok bool, _ error) {
+	q, present := s.queue, s.queue.Generation()
+	after, err := s.findInLog(ctx, present)
+	isInLog := after.physical > 0
+	if mayHaveOld := isInLog || s.isOldBelow; err != nil || !mayHaveOld {
+		return removal{}, false, err
 	}
-	b, err := s.queue.Beginning(ctx)
-	if err != nil || b.Shown == b.Local {
-		return 0, err
+	b, err := q.Beginning(ctx)
+	if !isInLog && b.Shown < b.Local {
+		after = boundary{b.Local, s.logMin}
 	}
-	return s.logMin, nil
+	point := trim.Point{Topic: q.Topic(), QueueID: q.ID(), Physical: after.physical}
+	one := removal{Point: point, from: b.First, to: after.off, generation: present, age: s.maxAge}
+	return one, after.physical > 0, err
 }
 
-// findInLog is find for the messages of this log.
-func (s expirySearch) findInLog(ctx context.Context) (int64, error) {
-	present := s.queue.Generation()
+// findInLog returns the boundary after the last of those messages in this log.
+func (s expirySearch) findInLog(ctx context.Context, present *generation.Generation) (boundary, error) {
 	if h, ok := s.heads[present]; ok && s.rulesOut(h) {
-		return 0, nil
+		return boundary{}, nil
 	}
 	low, end, err := s.queue.Bounds(ctx)
 	if err != nil {
-		return 0, err
+		return boundary{}, err
 	}
 	if low == end {
 		s.heads.keep(present, head{off: end, isMissing: true})
-		return 0, nil
+		return boundary{}, nil
 	}
 	if stays, err := s.headStays(ctx, present, low); stays || err != nil {
-		return 0, err
+		return boundary{}, err
 	}
 	r := s.queue.Reader()
-	young, point, err := s.findYoung(ctx, r, low, end)
-	if err == nil && point > 0 && !s.clock.IsOlder(point, s.before) { // a store time was wrong
-		point, err = s.findOld(ctx, r, low, young)
+	young, after, err := s.findYoung(ctx, r, low, end)
+	if err == nil && after.physical > 0 && !s.clock.IsOlder(after.physical, s.before) { // a store time was wrong
+		after, err = s.findOld(ctx, r, low, young)
 	}
 	if err != nil || present.Ended() {
-		return 0, err
+		return boundary{}, err
 	}
-	return point, nil
+	return after, nil
 }
 
 // rulesOut reports whether an earlier head shows that no message is old: within a generation, a head never moves back.
@@ -150,13 +159,14 @@ func (s expirySearch) headStays(ctx context.Context, present *generation.Generat
 	return true, nil
 }
 
-// findYoung returns the first message between two offsets whose own store time keeps it, and the physical offset after
-// the last intact message before that one, or 0.
+// findYoung returns the first message between two offsets whose own store time keeps it, and the boundary after the
+// last intact message before that one.
 //
 // The steps double until one finds such a message, and then halve. So the reads depend on the number of expired
 // messages, not on the length of the queue. If the clock was set back, an old time proves nothing about the messages
 // before it, and each one is read.
-func (s expirySearch) findYoung(ctx context.Context, r *record.Reader, low, end int64) (young, point int64, err error) {
+func (s expirySearch) findYoung(ctx context.Context, r *record.Reader, low, end int64) (int64, boundary, error) {
+	var after boundary
 	grows := s.isOrdered
 	for step := int64(1); low < end && step > 0; {
 		off := min(low+step, end) - 1
@@ -169,19 +179,19 @@ func (s expirySearch) findYoung(ctx context.Context, r *record.Reader, low, end 
 		case isAbsent, isYoung:
 			step, grows = (off-low+1)/2, false
 		case err != nil:
-			return 0, 0, err
+			return 0, after, err
 		default:
-			low, point = off+1, record.End(v)
+			low, after = off+1, boundary{off + 1, record.End(v)}
 			if grows {
 				step *= 2
 			}
 		}
 	}
-	return low, point, nil
+	return low, after, nil
 }
 
-// findOld returns the physical offset after the last message between two offsets whose place is old, or 0.
-func (s expirySearch) findOld(ctx context.Context, r *record.Reader, low, end int64) (point int64, err error) {
+// findOld returns the boundary after the last message between two offsets whose place is old.
+func (s expirySearch) findOld(ctx context.Context, r *record.Reader, low, end int64) (after boundary, err error) {
 	search := timesearch.Search{Min: low, Max: end, TimeAt: func(off int64) (int64, bool, error) {
 		v, err := r.Read(ctx, off)
 		if record.IsAbsent(err) {
@@ -191,11 +201,11 @@ func (s expirySearch) findOld(ctx context.Context, r *record.Reader, low, end in
 			return 0, false, err
 		}
 		time := s.clock.TimeAt(record.End(v))
-		if time < s.before {
-			point = max(point, record.End(v))
+		if time < s.before && off >= after.off {
+			after = boundary{off + 1, record.End(v)}
 		}
 		return time, true, nil
 	}}
 	_, err = search.Lower(s.before, s.before)
-	return point, err
+	return after, err
 }

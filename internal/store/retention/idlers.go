@@ -74,7 +74,7 @@ func (r *run) checkIdler(ctx context.Context, key topicGroup, offsets map[int32]
 			continue
 		}
 		b, err := s.queue.Beginning(ctx)
-		if err != nil { // findConsumed reports that
+		if err != nil { // collect reports that
 			continue
 		}
 		// A first pull gives the group the beginning of its queue as its offset, which is no commit.

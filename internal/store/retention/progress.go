@@ -6,7 +6,6 @@ import (
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
-	"github.com/warmlog/warmlog/internal/store/trim"
 )
 
 // A commit is in memory at first, and a removal is durable at once. If a crash lost the commit and kept the removal,
@@ -23,13 +22,13 @@ type Progress interface {
 }
 
 // saveBeforeTrim calls Progress.BeforeTrim, outside of Host.WhileOpen.
-func (m *Manager) saveBeforeTrim(ctx context.Context, points []trim.Point) error {
+func (m *Manager) saveBeforeTrim(ctx context.Context, all []removal) error {
 	if m.options.Progress == nil {
 		return nil
 	}
-	queues := make([]consumequeue.Named, len(points))
-	for i, p := range points {
-		queues[i] = p.Queue()
+	queues := make([]consumequeue.Named, len(all))
+	for i, one := range all {
+		queues[i] = one.Queue()
 	}
 	return m.options.Progress.BeforeTrim(ctx, queues)
 }

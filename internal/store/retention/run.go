@@ -367,7 +367,7 @@ func (r *run) deleteSegment(ctx context.Context, f *findings, p plan) (*Expired,
 	if o.Queues.Sources().IsKeptElsewhere(e.From, e.end()) {
 		e.Unread = nil
 	}
-	r.warnUnread(&e)
+	r.warnUnread(e)
 	if err := r.notify(o.Expiring, e); err != nil {
 		return nil, err
 	}
@@ -449,10 +449,14 @@ func (m *Manager) compactJournal(ctx context.Context, below int64, forced bool) 
 	return nil
 }
 
-// notify calls an event of the options.
-func (m *Manager) notify(event Event, e Expired) error {
-	if event == nil {
+// notify calls an event of the options for each report.
+func (m *Manager) notify(event Event, reports ...Expired) error {
+	if event == nil || len(reports) == 0 {
 		return nil
 	}
-	return m.callUser(func() { event(e) })
+	return m.callUser(func() {
+		for _, e := range reports {
+			event(e)
+		}
+	})
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/warmlog/warmlog/internal/files/generation"
-	"github.com/warmlog/warmlog/internal/store/trim"
 	"github.com/warmlog/warmlog/internal/store/view"
 	"github.com/warmlog/warmlog/internal/store/work"
 )
@@ -35,21 +34,14 @@ func (s *slowest) add(p work.Position) {
 	}
 }
 
-// point returns the trim point before the first message that a group needs. ok is false if that would remove nothing,
-// or if an offset cannot be trusted. A group beyond the end has read another queue of this name, or another log.
-func (s *slowest) point(ctx context.Context) (p trim.Point, ok bool, err error) {
-	end, err := s.queue.End(ctx)
+// findRemoval returns the messages before the first one that a group needs. ok is false if there are none, or if an
+// offset cannot be trusted. A group beyond the end has read another queue of this name, or another log.
+func (s *slowest) findRemoval(ctx context.Context, q view.Queue) (_ removal, ok bool, _ error) {
+	end, err := q.End(ctx)
 	if err != nil || s.highest > end {
-		return p, false, err
+		return removal{}, false, err
 	}
-	if b, err := s.queue.Beginning(ctx); err != nil || s.saved <= b.Shown {
-		return p, false, err
-	}
-	p, ok, err = s.queue.PointAt(ctx, s.saved)
-	if s.generation.Ended() {
-		return p, false, nil
-	}
-	return p, ok, err
+	return removalBelow(ctx, q, s.generation, s.saved)
 }
 
 // findSlowest returns the queues of Limits.TrimConsumed in which all groups have consumed a message. It returns none
