@@ -10,9 +10,14 @@ linters:
   default: none
   enable:
     - errcheck
+    - gocyclo
     - ineffassign
     - lll
   settings:
+    gocyclo:
+      # This limit holds for the functions whose first line is newer than the following commit, which ./check reads.
+      # gocyclo-from-rev: 40e7ae08
+      min-complexity: 20
     lll:
       line-length: 120
       tab-width: 4

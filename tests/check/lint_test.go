@@ -27,6 +27,20 @@ func (s *sample) git(args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
+// release commits all files, and enters that commit under a key in the settings of the linter.
+func (s *sample) release(key string) {
+	s.git("init")
+	s.git("add", "--all")
+	s.git("commit", "--message", "Release")
+	settings, err := os.ReadFile(filepath.Join(s.dir, ".golangci.yaml"))
+	if os.IsNotExist(err) {
+		settings, err = os.ReadFile(filepath.Join(checkout, ".golangci.yaml"))
+	}
+	must(s.t, err)
+	entry := key + ": " + s.git("rev-parse", "HEAD")
+	s.write(".golangci.yaml", regexp.MustCompile(key+`: \w+`).ReplaceAllString(string(settings), entry))
+}
+
 // The test compiles the linters, which only a full check may take the time for.
 func TestMovedLinesAreNotNewToTheLinter(t *testing.T) {
 	long.Full(t)
@@ -39,13 +53,7 @@ func TestMovedLinesAreNotNewToTheLinter(t *testing.T) {
 	)
 	s := newSample(t)
 	s.write("p/first.go", header+stays+moves)
-	s.git("init")
-	s.git("add", "--all")
-	s.git("commit", "--message", "Release")
-	settings, err := os.ReadFile(filepath.Join(checkout, ".golangci.yaml"))
-	must(t, err)
-	release := "new-from-rev: " + s.git("rev-parse", "HEAD")
-	s.write(".golangci.yaml", regexp.MustCompile(`new-from-rev: \w+`).ReplaceAllString(string(settings), release))
+	s.release("new-from-rev")
 
 	s.write("p/first.go", header+stays)
 	s.write("p/second.go", header+moves)
@@ -57,5 +65,23 @@ func TestMovedLinesAreNotNewToTheLinter(t *testing.T) {
 	_, summary, _ := strings.Cut(out, "== FAILED: ")
 	if strings.Count(summary, "(errcheck)") != 1 || !strings.Contains(summary, "p/second.go:13:") {
 		t.Errorf("want only the finding in Added:\n%s", out)
+	}
+}
+
+func TestLinterLimitsTheComplexityOfNewFunctions(t *testing.T) {
+	long.Full(t)
+	t.Parallel()
+	function := func(name string, complexity int) string {
+		return "\nfunc " + name + "(f func() bool) {\n" + strings.Repeat("if f() { return }\n", complexity-1) + "}\n"
+	}
+	s, old := newSample(t), "package p\n"+function("Old", 30)
+	s.release("new-from-rev")
+	s.write("p/first.go", old)
+	s.release("gocyclo-from-rev")
+	s.write("p/first.go", old+function("Fits", 20)+function("Exceeds", 21))
+	out, _ := s.check(1, "--lint")
+	_, summary, _ := strings.Cut(out, "== FAILED: ")
+	if strings.Count(summary, "(gocyclo)") != 1 || !strings.Contains(summary, "Exceeds") {
+		t.Errorf("want only the finding in Exceeds:\n%s", out)
 	}
 }
