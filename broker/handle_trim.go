@@ -4,12 +4,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/broker/purge"
+	"github.com/warmlog/warmlog/internal/store/readers"
+	"github.com/warmlog/warmlog/internal/store/work"
 )
 
 // trim handles WARMLOG_TRIM, the request of the command trim. A refusal means that nothing was trimmed. Once the trims
@@ -83,17 +84,17 @@ func (b *Broker) trimUnusedQueues(request purge.Request) (*purge.Result, error) 
 
 // positionsIn returns the positions of the groups that retention would report for a topic. It also looks at the queues
 // of a result that the topic no longer has.
-func (b *Broker) positionsIn(name string, result *purge.Result) purge.Positions {
+func (b *Broker) positionsIn(name string, result *purge.Result) readers.Topic {
 	topic, _ := b.tables.Topic(name)
-	positions := purge.Positions{}
+	list := readers.List{}
 	add := func(queue int32) {
-		readers := b.offsets.Readers(name, queue)
-		if readers == nil {
+		groups := b.offsets.Readers(name, queue)
+		if groups == nil {
 			return
 		}
-		for group, offset := range readers {
-			if offset != math.MaxInt64 { // that of a deleted group
-				positions.Set(group, queue, offset)
+		for group, offset := range groups {
+			if offset != readers.Never { // that of a deleted group
+				list.Add(readers.Named, work.Position{Group: group, Topic: name, QueueID: queue, Offset: offset})
 			}
 		}
 	}
@@ -105,7 +106,7 @@ func (b *Broker) positionsIn(name string, result *purge.Result) purge.Positions 
 			add(q.ID)
 		}
 	}
-	return positions
+	return list[name]
 }
 
 // noteOlderMessages adds a note to a result if a slave goes on serving messages that have expired at this master. The

@@ -15,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/internal/node/offsets"
+	"github.com/warmlog/warmlog/internal/store/readers"
 )
 
 // trimStore carries out a request in a store that has no other writer. It can return a result and an error.
@@ -105,22 +106,15 @@ func (a *app) previewTrim(ctx context.Context, dir string, request purge.Request
 	return result, err
 }
 
-// savedPositions returns the positions of the groups of a topic from the saved offsets, and for groups without any
-// from the journal. After an error the result lacks some.
-func (a *app) savedPositions(ctx context.Context, store *warmlog.Store, topic string) (purge.Positions, error) {
-	positions := purge.Positions{}
-	committed, workers, err := a.readProgress(ctx, store)
+// savedPositions returns the groups of a topic from the saved offsets and from the journal. Both count as one source,
+// because a group that pops can have some queues in each. After an error the result lacks some groups.
+func (a *app) savedPositions(ctx context.Context, store *warmlog.Store, topic string) (readers.Topic, error) {
+	all, workers, err := a.readProgress(ctx, store)
 	for _, p := range workers {
-		if p.Lag.Topic == topic {
-			positions.Set(p.Lag.Group, p.Lag.QueueID, p.Oldest)
-		}
+		p.Lag.Offset = p.Oldest
+		all = append(all, p.Lag)
 	}
-	for _, l := range committed {
-		if l.Topic == topic {
-			positions.Set(l.Group, l.QueueID, l.Offset)
-		}
-	}
-	return positions, err
+	return offsets.ReadersOf(all)[topic], err
 }
 
 // adviseBroker returns the advice to send a request to the broker of a store. It does not guess the address from the

@@ -135,7 +135,7 @@ var plantedBugs = []plantedBug{
 			`,
 	}},
 	{name: "trimmed messages are reported again", seed: 114, edit: planted.Edit{
-		File: "internal/store/retention/readers.go",
+		File: "internal/store/retention/unread.go",
 		Old:  "if max(r.next, first) >= high",
 		New: `if planted("trimmed messages are reported again") {
 				first = 0

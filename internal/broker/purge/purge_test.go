@@ -14,6 +14,8 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/readers"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -178,9 +180,9 @@ func TestTheLargestResultFitsIntoAFrame(t *testing.T) {
 	for id := range int32(queues) {
 		r.Queues = append(r.Queues, Queue{ID: id, Trimmed: 1e18, MinOffset: 1e18, MaxOffset: 1e18})
 	}
-	positions := Positions{}
-	positions.Set(strings.Repeat("g", 255), 0, 0)
-	r.AddUnread(positions)
+	list := readers.List{}
+	list.Add(readers.Node, work.Position{Group: strings.Repeat("g", 255), Topic: "orders"})
+	r.AddUnread(list["orders"])
 	body, err := json.Marshal(r)
 	if err != nil || len(body) > frame || len(r.Notes) != 1 {
 		t.Errorf("%d bytes with the notes %q, error %v", len(body), r.Notes, err)

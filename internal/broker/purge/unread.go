@@ -1,9 +1,11 @@
 package purge
 
 import (
+	"cmp"
 	"fmt"
-	"maps"
 	"slices"
+
+	"github.com/warmlog/warmlog/internal/store/readers"
 )
 
 // Unread is the number of messages of a queue that a group would lose before it has consumed them.
@@ -12,33 +14,22 @@ type Unread struct {
 	Messages int64  `json:"messages"`
 }
 
-// Positions has the first offset that a group has not consumed, by group and queue of one topic. As for retention, a
-// group with a position in one queue has consumed nothing of those in which it has none.
-type Positions map[string]map[int32]int64
-
-// Set adds the position of a group in a queue.
-func (p Positions) Set(group string, queue int32, offset int64) {
-	if p[group] == nil {
-		p[group] = map[int32]int64{}
-	}
-	p[group][queue] = offset
-}
-
 // maxUnread limits the entries of Unread in a result. With the longest names of groups, and the most queues that a
 // broker allows, the result then fits into a frame of 16 MiB.
 const maxUnread = 20_000
 
 // AddUnread adds the losses of groups to the result of a dry run.
-func (r *Result) AddUnread(positions Positions) {
-	groups, listed := slices.Sorted(maps.Keys(positions)), 0
+func (r *Result) AddUnread(topic readers.Topic) {
+	byGroup := func(a, b readers.Reader) int { return cmp.Compare(a.Group, b.Group) }
+	listed := 0
 	for i := range r.Queues {
 		q := &r.Queues[i]
 		if q.Trimmed == 0 {
 			continue
 		}
-		for _, group := range groups {
-			lost := min(q.Trimmed, q.MinOffset-positions[group][q.ID])
-			if lost <= 0 {
+		for _, reader := range slices.SortedFunc(topic.Of(q.ID), byGroup) {
+			lost := min(q.Trimmed, q.MinOffset-reader.Offset)
+			if lost <= 0 || reader.IsDuplicate {
 				continue
 			}
 			if listed++; listed > maxUnread {
@@ -46,7 +37,7 @@ func (r *Result) AddUnread(positions Positions) {
 				r.Notes = append(r.Notes, fmt.Sprintf(format, q.ID))
 				return
 			}
-			q.Unread = append(q.Unread, Unread{group, lost})
+			q.Unread = append(q.Unread, Unread{reader.Group, lost})
 		}
 	}
 }

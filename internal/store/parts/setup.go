@@ -1,6 +1,6 @@
 package parts
 
-import "github.com/warmlog/warmlog/internal/store/retention"
+import "github.com/warmlog/warmlog/internal/store/readers"
 
 // Setup has the options of a store that only the packages of this module set.
 type Setup struct {
@@ -21,7 +21,7 @@ type Setup struct {
 	// Catalog is nil unless the store belongs to a node of package node.
 	Catalog Catalog
 	// NodeGroups is retention.Options.NodeGroups.
-	NodeGroups retention.ReadersFunc
+	NodeGroups readers.Func
 }
 
 // SetupAccess is embedded in the options of a store. It adds no exported name to them.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/store/work"
+	"github.com/warmlog/warmlog/internal/store/readers"
 )
 
 // A group counts for Limits.TrimConsumed from its first pull on. So one pull from a console stops the trims of a topic
@@ -17,13 +17,6 @@ import (
 // gets the same time to commit again.
 const idlerPatience = time.Hour
 
-// countedTopic is a topic of Limits.TrimConsumed after countGroups.
-type countedTopic struct {
-	name      string
-	queues    []slowest
-	positions []work.Position
-}
-
 type topicGroup struct{ topic, group string }
 
 // idler is what the checks have seen of a group.
@@ -33,12 +26,15 @@ type idler struct {
 }
 
 // warnOfIdlers compares the groups with the last check, and forgets those that are gone.
-func (r *run) warnOfIdlers(ctx context.Context, topics []countedTopic) error {
+func (r *run) warnOfIdlers(ctx context.Context, byTopic map[string][]slowest, list readers.List) error {
 	present := map[topicGroup]idler{}
-	for _, topic := range topics {
-		unmoved := groupOffsets{}
-		for _, p := range topic.positions {
-			key := topicGroup{topic.name, p.Group}
+	for topic, queues := range byTopic {
+		if len(queues) == 0 {
+			continue
+		}
+		unmoved := map[string]map[int32]int64{} // the offsets, by group and queue id
+		for p := range list[topic].Positions {
+			key := topicGroup{topic, p.Group}
 			if last, isKnown := r.idlers[key]; isKnown && last.offsets == nil {
 				present[key] = last
 			} else if unmoved[p.Group] == nil {
@@ -48,9 +44,9 @@ func (r *run) warnOfIdlers(ctx context.Context, topics []countedTopic) error {
 			}
 		}
 		for _, group := range slices.Sorted(maps.Keys(unmoved)) {
-			key := topicGroup{topic.name, group}
+			key := topicGroup{topic, group}
 			err := r.options.Host.WhileOpen(func() error {
-				present[key] = r.checkIdler(ctx, key, unmoved[group], topic.queues)
+				present[key] = r.checkIdler(ctx, key, unmoved[group], queues)
 				return ctx.Err()
 			})
 			if err != nil {
@@ -70,7 +66,7 @@ func (r *run) checkIdler(ctx context.Context, key topicGroup, offsets map[int32]
 	var kept int64 // messages that another group has consumed
 	for _, s := range queues {
 		offset := offsets[s.queue.ID()]
-		if offset == neverReads || s.highest == 0 {
+		if offset == readers.Never || s.highest == 0 {
 			continue
 		}
 		b, err := s.queue.Beginning(ctx)

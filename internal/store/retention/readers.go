@@ -1,82 +1,33 @@
 package retention
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"iter"
-	"maps"
-	"slices"
-	"time"
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/store/health"
-	"github.com/warmlog/warmlog/internal/store/trim"
+	"github.com/warmlog/warmlog/internal/store/readers"
 	"github.com/warmlog/warmlog/internal/store/view"
 	"github.com/warmlog/warmlog/internal/store/work"
 )
 
-// Unread is the number of messages of a queue that a consumer group loses unread.
-type Unread struct {
-	Group    string
-	Topic    string
-	QueueID  int32
-	Messages int64
-}
-
-// warnUnread logs the messages that groups lose by a removal.
-func (m *Manager) warnUnread(reports ...Expired) {
-	for _, e := range reports {
-		for _, u := range e.Unread {
-			m.options.Logger.Warn("unread messages deleted", "group", u.Group, "topic", u.Topic, "queue", u.QueueID,
-				"messages", u.Messages, "file", e.File, "why", e.Why)
-		}
-	}
-}
-
-// describeUnread describes the first group of a list that is not empty.
-func describeUnread(all []Unread) string {
-	u := all[0]
-	text := fmt.Sprintf("group %s has %d unread messages of %s/%d in it", u.Group, u.Messages, u.Topic, u.QueueID)
-	if more := len(all) - 1; more > 0 {
-		text += fmt.Sprintf(", and %d more", more)
-	}
-	return text
-}
-
-// reader is a consumer group in a queue.
+// reader is a group that can lose messages of a queue.
 type reader struct {
 	queue view.Queue
 	group string
 	next  int64 // queue offset
 }
 
-// groupOffsets are the next offsets in the queues of one topic, by group and queue id.
-type groupOffsets map[string]map[int32]int64
-
-// topicOffsets are the offsets of all groups, by topic.
-type topicOffsets map[string]groupOffsets
-
-func (all topicOffsets) set(p work.Position) {
-	if all[p.Topic] == nil {
-		all[p.Topic] = groupOffsets{}
-	}
-	if all[p.Topic][p.Group] == nil {
-		all[p.Topic][p.Group] = map[int32]int64{}
-	}
-	all[p.Topic][p.Group][p.QueueID] = p.Offset
-}
-
-// listReaders returns the groups in the queues of some topics, and whether those of the journal are among them.
+// listReaders returns the groups in the queues of some topics, queue by queue, and whether those of the journal are
+// among them.
 func (r *run) listReaders(ctx context.Context, selects func(topic string) bool) ([]reader, bool, error) {
-	positions, groupsKnown, err := r.inspectGroups(ctx)
+	workQueues, groupsKnown, err := r.inspectGroups(ctx)
 	if err != nil {
 		return nil, false, fmt.Errorf("read the positions of groups: %w", err)
 	}
-	r.hasWorkQueues = len(positions) > 0
-	named, atNode := r.Limits().Readers, r.options.NodeGroups
-	if named == nil && atNode == nil && len(positions) == 0 {
+	r.hasWorkQueues = len(workQueues) > 0
+	if r.Limits().Readers == nil && r.options.NodeGroups == nil && !r.hasWorkQueues {
 		return nil, groupsKnown, nil
 	}
 	var queues []view.Queue
@@ -85,11 +36,38 @@ func (r *run) listReaders(ctx context.Context, selects func(topic string) bool) 
 			queues = append(queues, q)
 		}
 	}
-	var readers []reader
-	if err := r.callUser(func() { readers = mergeReaders(queues, named, atNode, positions) }); err != nil {
-		return nil, false, err
+	names := make([]consumequeue.Named, len(queues))
+	for i, q := range queues {
+		names[i] = q.Name()
 	}
-	return readers, groupsKnown, nil
+	list, err := r.askReaders(names, workQueues)
+	var all []reader
+	for _, q := range queues {
+		for one := range list[q.Topic()].Of(q.ID()) {
+			if !one.IsDuplicate {
+				all = append(all, reader{q, one.Group, one.Offset})
+			}
+		}
+	}
+	return all, groupsKnown, err
+}
+
+// askReaders returns the groups of some queues from all sources. It calls the user.
+func (r *run) askReaders(queues []consumequeue.Named, workQueues []work.Position) (readers.List, error) {
+	list, named := readers.List{}, r.Limits().Readers
+	for _, p := range workQueues {
+		list.Add(readers.Journal, p)
+	}
+	err := r.callUser(func() {
+		for _, q := range queues {
+			list.Ask(readers.Named, named, q.Topic, q.ID)
+			list.Ask(readers.Node, r.options.NodeGroups, q.Topic, q.ID)
+		}
+	})
+	if err != nil { // the list may still grow
+		return nil, err
+	}
+	return list, nil
 }
 
 // inspectGroups returns the positions of the groups in the journal, and whether they are known.
@@ -118,146 +96,4 @@ func (r *run) inspectGroups(ctx context.Context) (positions []work.Position, kno
 		r.replayed = &positions
 	}
 	return positions, true, err
-}
-
-// mergeReaders returns the groups of Limits.Readers, of a node and of the journal, queue by queue. A group of one queue
-// counts for all queues of the topic. One of Limits.Readers replaces that of the journal with its name, unless it is a
-// node's.
-func mergeReaders(queues []view.Queue, readers, atNode ReadersFunc, journal []work.Position) []reader {
-	named, ofNode, unnamed := topicOffsets{}, topicOffsets{}, topicOffsets{}
-	for _, q := range queues {
-		for group, next := range groupsOf(readers, q.Topic(), q.ID()) {
-			named.set(work.Position{Group: group, Topic: q.Topic(), QueueID: q.ID(), Offset: next})
-		}
-		for group, next := range groupsOf(atNode, q.Topic(), q.ID()) {
-			p := work.Position{Group: group, Topic: q.Topic(), QueueID: q.ID(), Offset: next}
-			ofNode.set(p)
-			if other, isNamed := named[p.Topic][group][p.QueueID]; !isNamed || next < other {
-				named.set(p)
-			}
-		}
-	}
-	for _, p := range journal {
-		if named[p.Topic][p.Group] == nil || ofNode[p.Topic][p.Group] != nil {
-			unnamed.set(p)
-		}
-	}
-	var all []reader
-	for _, q := range queues {
-		for _, topics := range [...]topicOffsets{named, unnamed} {
-			for group, offsets := range topics[q.Topic()] {
-				all = append(all, reader{q, group, offsets[q.ID()]})
-			}
-		}
-	}
-	return all
-}
-
-// ReadersFunc is the type of Limits.Readers.
-type ReadersFunc = func(topic string, queueID int32) iter.Seq2[string, int64]
-
-// groupsOf calls a function of readers. Both the function and its result may be nil.
-func groupsOf(readers ReadersFunc, topic string, id int32) iter.Seq2[string, int64] {
-	if readers != nil {
-		if groups := readers(topic, id); groups != nil {
-			return groups
-		}
-	}
-	return func(func(string, int64) bool) {}
-}
-
-// explainFunc returns the file and the reason for a report of unread messages. last is the removal of the report that
-// reaches furthest in the log.
-type explainFunc func(last removal) Expired
-
-// describeLosses returns a report for each age at which groups lose unread messages, the shortest age first.
-func (r *run) describeLosses(ctx context.Context, all []removal, explain explainFunc) (reports []Expired, _ error) {
-	if explain == nil {
-		return nil, nil
-	}
-	topics, byQueue := map[string]bool{}, make(map[consumequeue.Named]*removal, len(all))
-	for i, one := range all {
-		if one.from < one.to {
-			topics[one.Topic], byQueue[one.Queue()] = true, &all[i]
-		}
-	}
-	readers, _, err := r.listReaders(ctx, func(topic string) bool { return topics[topic] })
-	if err != nil {
-		return nil, err
-	}
-	unread, last := map[time.Duration][]Unread{}, map[time.Duration]removal{}
-	for _, reader := range readers {
-		one := byQueue[reader.queue.Name()]
-		// If the topic was deleted in the meantime, the offset of the group belongs to other messages.
-		if one == nil || reader.next >= one.to || one.generation.Ended() {
-			continue
-		}
-		lost := one.to - max(reader.next, one.from)
-		unread[one.age] = append(unread[one.age], Unread{reader.group, one.Topic, one.QueueID, lost})
-		if one.Physical >= last[one.age].Physical {
-			last[one.age] = *one
-		}
-	}
-	for _, age := range slices.Sorted(maps.Keys(unread)) {
-		e := explain(last[age])
-		e.Unread = unread[age]
-		sortUnread(e.Unread)
-		reports = append(reports, e)
-	}
-	return reports, nil
-}
-
-// restrict returns the part of some reports that concerns the queues of some trims, and overwrites the reports.
-func restrict(reports []Expired, written []trim.Point) []Expired {
-	isTrimmed := map[consumequeue.Named]bool{}
-	for _, p := range written {
-		isTrimmed[p.Queue()] = true
-	}
-	stays := func(u Unread) bool { return !isTrimmed[consumequeue.Named{Topic: u.Topic, ID: u.QueueID}] }
-	for i := range reports {
-		reports[i].Unread = slices.DeleteFunc(reports[i].Unread, stays)
-	}
-	return slices.DeleteFunc(reports, func(e Expired) bool { return len(e.Unread) == 0 })
-}
-
-// countUnread returns the unread messages of each queue below a physical offset, sorted by topic, queue and group.
-// Missing or corrupt queue entries hide none. Trimmed messages do not count.
-func countUnread(ctx context.Context, readers []reader, below int64) ([]Unread, error) {
-	var all []Unread
-	var q view.Queue
-	var first, high int64 // the bounds of q
-	var end int64         // after its messages below the offset
-	const unknown = -1
-	for _, r := range readers {
-		if known, ok := r.queue.KnownEnd(); ok && r.next >= known { // saves the search for the queue's beginning
-			continue
-		}
-		var err error
-		if r.queue != q {
-			q, end = r.queue, unknown
-			if first, high, err = q.Bounds(ctx); err != nil {
-				return nil, err
-			}
-		}
-		if max(r.next, first) >= high { // saves the reads of the log
-			continue
-		}
-		if end == unknown {
-			// OffsetAt would follow a trim since the call of Bounds, and the trimmed messages would count.
-			if end, err = q.NumberAt(below); err != nil {
-				return nil, fmt.Errorf("count the unread messages of %s: %w", q, err)
-			}
-		}
-		if n := end - max(r.next, first); n > 0 {
-			all = append(all, Unread{Group: r.group, Topic: q.Topic(), QueueID: q.ID(), Messages: n})
-		}
-	}
-	sortUnread(all)
-	return all, nil
-}
-
-func sortUnread(all []Unread) {
-	slices.SortFunc(all, func(a, b Unread) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.QueueID, b.QueueID), cmp.Compare(a.Group, b.Group))
-	})
 }

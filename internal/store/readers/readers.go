@@ -1,0 +1,131 @@
+// Package readers lists the groups that read each queue. Retention uses the list to report unread messages and to find
+// the consumed ones, a dry run of a trim to predict its losses, and a node for its lags.
+//
+// Groups come from three sources, and one rule holds in each: a group with an offset in one queue reads all queues of
+// the topic, and has read nothing of those in which it has none. Where the users of the list differ, a field of
+// [Reader] gives the reason.
+package readers
+
+import (
+	"cmp"
+	"iter"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/warmlog/warmlog/internal/store/work"
+)
+
+// Never is the offset of a group in a queue that it does not read.
+const Never = math.MaxInt64
+
+// Func is the type of Retention.Readers. Both the function and its result may be nil.
+type Func = func(topic string, queueID int32) iter.Seq2[string, int64]
+
+// Source is an owner of offsets, or a set of them.
+type Source uint8
+
+const (
+	Named   Source = 1 << iota // the function Retention.Readers
+	Node                       // the offsets of a node
+	Journal                    // the work queues
+)
+
+// Reader is a group in a queue, as one source knows it.
+type Reader struct {
+	work.Position
+	// IsImplied is set if the group has offsets only in other queues of the topic. Retention keeps and reports its
+	// messages all the same, whereas a lag is defined by an offset.
+	IsImplied bool
+	// IsDuplicate is set if another reader stands for this group, so that a report of losses must not count it again. A
+	// trim of consumed messages still waits for it: that trim is not reported, and equal names can be an accident.
+	IsDuplicate bool
+
+	source Source
+}
+
+// List has the readers of some topics, by name. It lacks the topics without readers.
+type List map[string]Topic
+
+// Topic has the readers of one topic. The zero value has none.
+type Topic struct {
+	name    string
+	byQueue map[int32][]Reader // without the implied ones, whose number is that of groups times that of queues
+	sources map[string]Source  // by group
+}
+
+// Add adds the offset of a group.
+func (l List) Add(from Source, p work.Position) {
+	t, ok := l[p.Topic]
+	if !ok {
+		t = Topic{p.Topic, map[int32][]Reader{}, map[string]Source{}}
+		l[p.Topic] = t
+	}
+	t.byQueue[p.QueueID] = append(t.byQueue[p.QueueID], Reader{Position: p, source: from})
+	t.sources[p.Group] |= from
+}
+
+// Ask adds the groups that a function returns for a queue.
+func (l List) Ask(from Source, groupsOf Func, topic string, id int32) {
+	if groupsOf == nil {
+		return
+	}
+	if groups := groupsOf(topic, id); groups != nil {
+		for group, offset := range groups {
+			l.Add(from, work.Position{Group: group, Topic: topic, QueueID: id, Offset: offset})
+		}
+	}
+}
+
+// Positions yields all offsets that were added, in any order.
+func (t Topic) Positions(yield func(work.Position) bool) {
+	for _, listed := range t.byQueue {
+		for _, r := range listed {
+			if !yield(r.Position) {
+				return
+			}
+		}
+	}
+}
+
+// QueueIDs yields the queues in which a group has an offset, in any order. The store may lack them.
+func (t Topic) QueueIDs() iter.Seq[int32] { return maps.Keys(t.byQueue) }
+
+// Of yields the readers of a queue: first those with an offset, the lowest first, and then the implied ones.
+func (t Topic) Of(id int32) iter.Seq[Reader] {
+	return func(yield func(Reader) bool) { t.each(id, yield) }
+}
+
+func (t Topic) each(id int32, yield func(Reader) bool) {
+	seen := map[string]Source{} // by group
+	visit := func(r Reader) bool {
+		r.IsDuplicate = t.isDuplicate(r, seen[r.Group])
+		seen[r.Group] |= r.source
+		return yield(r)
+	}
+	listed := t.byQueue[id]
+	slices.SortFunc(listed, func(a, b Reader) int { return cmp.Compare(a.Offset, b.Offset) })
+	for _, r := range listed {
+		if !visit(r) {
+			return
+		}
+	}
+	for group, sources := range t.sources {
+		missing, unread := sources&^seen[group], work.Position{Group: group, Topic: t.name, QueueID: id}
+		for _, from := range [...]Source{Named, Node, Journal} {
+			if missing&from != 0 && !visit(Reader{Position: unread, IsImplied: true, source: from}) {
+				return
+			}
+		}
+	}
+}
+
+// isDuplicate decides [Reader.IsDuplicate]. seen are the sources of the earlier readers with that name in the queue.
+func (t Topic) isDuplicate(r Reader, seen Source) bool {
+	if r.source != Journal { // at a node, Retention.Readers also returns the groups of the node
+		return seen&(Named|Node) != 0
+	}
+	// A user or a broker that names a work queue speaks for it. A group of a node only shares its name.
+	isReplaced := t.sources[r.Group]&(Named|Node) == Named
+	return isReplaced || seen&Journal != 0
+}
