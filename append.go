@@ -179,12 +179,43 @@ func isOfProducer(m *message.Message) bool {
 	return m.Topic != JournalTopic || m.QueueID == work.BodyQueue
 }
 
-// tryWrite is write, but leaves the new queues of refused messages and duplicates in the table.
+// tryWrite makes one attempt to write a batch, all or nothing. It leaves the new queues of refused messages and
+// duplicates in the table, for write to remove.
+//
+// The log has one order, so all appends pass the appender's lock, and the time under that lock limits their rate. An
+// append therefore prepares all it can in its own batch, in parallel with the others. There are five steps:
+//
+//  1. Admit: check that the store takes appends now, before any work is spent on the messages.
+//  2. Encode: build the records, complete but for their offsets and store times.
+//  3. Place: ask for disk space, now that the size is known, and tie each record to its queue.
+//  4. Write: leave out duplicates. Under its lock, the appender assigns the offsets and copies the records.
+//  5. Conclude: report the result to the health monitor, and find the offset that the append must wait for.
+//
+// One rule spans the steps. A producer that repeats a stored batch must learn that it is stored, even on a full disk.
+// But only step 4 recognizes duplicates. So if a batch may have some, steps 1 and 3 do not fail for lack of space. They
+// keep the error in b.refusal, and step 4 returns it if a record is left to write.
+//
+// The wait for the sync and the replicas comes afterwards, so that many appends can share it: see commitAll.
 func (s *Store) tryWrite(ctx context.Context, b *appendBatch, ms []*message.Message) error {
-	if err := s.admit(ctx, b, s.window != nil && len(ms) > 0); err != nil || len(ms) == 0 {
+	mayBeDuplicate := s.window != nil && len(ms) > 0
+	if err := s.admit(ctx, b, mayBeDuplicate); err != nil || len(ms) == 0 {
 		return err
 	}
 	now := s.options.millis()
+	if err := s.encodeRecords(ctx, b, ms, now); err != nil {
+		return err
+	}
+	if err := s.placeRecords(ctx, b, ms); err != nil {
+		return err
+	}
+	if err := s.writeRecords(ctx, b, ms, now); err != nil {
+		return s.concludeFailure(b, ms[0], err)
+	}
+	return s.conclude(b, ms[0])
+}
+
+// encodeRecords fills the buffer of a batch, and makes the checks that need the encoded records.
+func (s *Store) encodeRecords(ctx context.Context, b *appendBatch, ms []*message.Message, now int64) error {
 	for _, m := range ms {
 		if err := s.encode(ctx, b, m, now); err != nil {
 			return mapfile.Explained(err)
@@ -193,13 +224,17 @@ func (s *Store) tryWrite(ctx context.Context, b *appendBatch, ms []*message.Mess
 	if b.key != nil && !b.keys.HasKey(0) {
 		return errKeylessFirst
 	}
-	if err := s.admitHeld(b, ms); err != nil {
+	return s.admitHeld(b, ms)
+}
+
+// placeRecords tells the appender where each encoded record goes: into which queue, and into which disk space. The end
+// of a queue is stable only under the appender's lock, so a check or a change of that end travels with the record.
+func (s *Store) placeRecords(ctx context.Context, b *appendBatch, ms []*message.Message) error {
+	access, err := s.admitBytes(ctx, b, ms)
+	if err != nil && !b.keys.HasKeys() { // without keys there are no duplicates
 		return err
 	}
-	access, refusal := s.admitBytes(ctx, b, ms)
-	if refusal != nil && !b.keys.HasKeys() {
-		return refusal
-	}
+	b.refusal = err
 	from := 0
 	// The buffer does not move any more. dropRecords has left the records zero.
 	b.records = slices.Grow(b.records, len(b.queues))[:len(b.queues)]
@@ -215,41 +250,41 @@ func (s *Store) tryWrite(ctx context.Context, b *appendBatch, ms []*message.Mess
 		if access != reserve.None { // in each record, because the first one may be left out as a duplicate
 			private.Of(p).SetAccess(access)
 		}
+		// A deletion restarts its queues at offset 0. No other append may come between the record and that restart.
 		if b.submitted && ms[i].QueueID == work.DeletionQueue && ms[i].Topic == JournalTopic {
 			private.Of(p).SetEffect(s.effectOfDeletion(b.deleted))
 		}
 		from = b.ends[i]
 	}
+	return nil
+}
+
+// writeRecords appends those records of a batch that are no duplicates.
+func (s *Store) writeRecords(ctx context.Context, b *appendBatch, ms []*message.Message, now int64) error {
 	put := (*commitlog.Appender).Append
 	if b.buffered && !b.replicas.waits() { // else replicas could get the records only after the write of their batch
 		put = (*commitlog.Appender).Buffer
 	}
-	if refusal != nil { // a batch of duplicates still succeeds, because it needs no space
-		put = refusing(refusal)
+	if b.refusal != nil { // a batch of duplicates still succeeds, because it needs no space
+		put = refusing(b.refusal)
 	}
 	err := s.putRecords(ctx, b, ms, put, now)
 	// Full segments stay open until they are synced. At the limit of open files, sync them and try again.
 	if err != nil && mapfile.AtLimit(err) && s.appender.Commit(ctx, s.appender.End()) == nil {
 		err = s.putRecords(ctx, b, ms, put, now)
 	}
-	if err != nil && errors.Is(err, ErrConflict) {
-		return b.conflict(ms[0])
-	}
-	if isRefused := refusal != nil; err != nil && (isRefused || errors.Is(err, errOriginalUnread)) {
-		return err
-	}
-	// Without inodes, other queues still have space. Duplicates prove nothing about space.
-	if err == nil && b.keys.Duplicates == 0 || err != nil && !errors.Is(err, reserve.ErrNoInodes) {
-		s.health.RecordAppend(int64(len(b.buf)), err)
-	}
-	if err == nil && b.keys.Duplicates > 0 && !b.buffered { // an asynchronous append may have buffered the originals
-		err = s.appender.Publish()
-	}
-	if err != nil {
-		if errors.Is(err, commitlog.ErrTooLarge) {
-			err = fmt.Errorf("%w: %w", ErrInvalid, err)
+	return err
+}
+
+// conclude completes a successful write, and sets the end of the batch. A duplicate waits for its original, which may
+// still lack its sync or its replicas.
+func (s *Store) conclude(b *appendBatch, first *message.Message) error {
+	if b.keys.Duplicates == 0 { // duplicates prove nothing about space
+		s.health.RecordAppend(int64(len(b.buf)), nil)
+	} else if !b.buffered { // an asynchronous append may have buffered the originals
+		if err := s.appender.Publish(); err != nil {
+			return appendError(first, err)
 		}
-		return fmt.Errorf("append to %s/%d: %w", ms[0].Topic, ms[0].QueueID, mapfile.Explained(err))
 	}
 	b.end = 0
 	for i, q := range b.queues {
@@ -263,6 +298,28 @@ func (s *Store) tryWrite(ctx context.Context, b *appendBatch, ms []*message.Mess
 		}
 	}
 	return nil
+}
+
+// concludeFailure returns the error of a failed write, and reports it to the health monitor if it may affect others.
+func (s *Store) concludeFailure(b *appendBatch, first *message.Message, err error) error {
+	if errors.Is(err, ErrConflict) {
+		return b.conflict(first)
+	}
+	if b.refusal != nil || errors.Is(err, errOriginalUnread) { // the batch has not reached the appender
+		return err
+	}
+	if !errors.Is(err, reserve.ErrNoInodes) { // without inodes, other queues still have space
+		s.health.RecordAppend(int64(len(b.buf)), err)
+	}
+	return appendError(first, err)
+}
+
+// appendError describes an error of the appender for a batch that begins with a message.
+func appendError(first *message.Message, err error) error {
+	if errors.Is(err, commitlog.ErrTooLarge) {
+		err = fmt.Errorf("%w: %w", ErrInvalid, err)
+	}
+	return fmt.Errorf("append to %s/%d: %w", first.Topic, first.QueueID, mapfile.Explained(err))
 }
 
 // putFunc is Append or Buffer of the appender.

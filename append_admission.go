@@ -24,7 +24,7 @@ type admission struct {
 	term      int64            // in which that commit was checked
 	deleted   func([]Deletion) // if not nil, gets the tombstones of each deletion record, under the appender's lock
 	drains    bool             // see retryWithInput
-	overLimit error            // the refusal by Retention.RefuseAbove, if admit has left it to admitBytes
+	refusal   error            // why the batch gets no disk space, so that only duplicates succeed: see tryWrite
 }
 
 func (a *admission) rule() *work.Rule { return a.class.Origin.Rule() }
@@ -32,7 +32,7 @@ func (a *admission) rule() *work.Rule { return a.class.Origin.Rule() }
 // admit returns an error if the store takes no append now. It sets the replicas of the batch.
 // With mayBeDuplicate it does not refuse for the use of the disk yet, because a duplicate needs no space.
 func (s *Store) admit(ctx context.Context, b *appendBatch, mayBeDuplicate bool) error {
-	b.overLimit = nil
+	b.refusal = nil
 	// The wait comes first, because its end can outdate the other checks. Writes that may exceed a limit of the disk
 	// finish work or free space, so they do not wait here either.
 	if !b.rule().IgnoresRefuseAbove && s.Role() == getmessage.Master {
@@ -66,7 +66,7 @@ func (s *Store) admit(ctx context.Context, b *appendBatch, mayBeDuplicate bool) 
 		if !mayBeDuplicate || !errors.Is(err, ErrNoSpace) {
 			return err
 		}
-		b.overLimit = err
+		b.refusal = err
 		return nil
 	}
 	return s.busy()
@@ -100,8 +100,8 @@ func (s *Store) admitMessage(b *appendBatch, m *message.Message) error {
 // admitBytes returns how much of the reserve the encoded messages may take, or an error if they need disk space that
 // is set aside.
 func (s *Store) admitBytes(ctx context.Context, b *appendBatch, ms []*message.Message) (reserve.Access, error) {
-	if b.overLimit != nil {
-		return reserve.None, b.overLimit
+	if b.refusal != nil {
+		return reserve.None, b.refusal
 	}
 	access, err := s.work.Admit(ctx, &work.Append{
 		Origin: b.class.Origin, Messages: ms, Bytes: int64(len(b.buf)),
