@@ -54,7 +54,7 @@ func (a *ack) bytes() int64 {
 	return int64(a.at.Size)
 }
 
-// callBack reports the result of the wait. [acks.inCallback] looks for its name.
+// callBack reports the result of the wait. [acks.inCallback] looks for it in the stack.
 func (a *ack) callBack(replicas int, err error) {
 	if a.put != nil {
 		a.put.complete(replicas, err)

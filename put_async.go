@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"reflect"
 	"runtime"
-	"strings"
 
 	"github.com/warmlog/warmlog/message"
 )
@@ -89,6 +89,9 @@ func (a *acks) inFlight() (calls int, bytes int64) {
 	return a.calls, a.bytes
 }
 
+// callBackName identifies [ack.callBack] in a stack. Its address would not, because the compiler may inline it.
+var callBackName = runtime.FuncForPC(reflect.ValueOf((*ack).callBack).Pointer()).Name()
+
 // inCallback reports whether a callback is the caller, which must not wait for callbacks. Only its stack shows that, so
 // the answer takes microseconds. While this store calls back, a callback of another store counts, too.
 func (a *acks) inCallback() bool {
@@ -102,7 +105,7 @@ func (a *acks) inCallback() bool {
 	}
 	for frames := runtime.CallersFrames(stack[:n]); ; {
 		frame, more := frames.Next()
-		if found := strings.HasSuffix(frame.Function, "warmlog.(*ack).callBack"); found || !more {
+		if found := frame.Function == callBackName; found || !more {
 			return found
 		}
 	}
