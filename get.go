@@ -76,19 +76,8 @@ func (s *Store) answer(
 	}
 	switch b.Status {
 	case getmessage.OffsetOverflowOne, getmessage.OffsetOverflowBadly, getmessage.NoMessageInQueue:
-		if err := s.dispatch.Refresh(ctx); err != nil {
+		if read, err = s.retryAtEnd(ctx, req, b, read); err != nil {
 			return nil, s.explained(err)
-		}
-		if q, ok := s.view.Find(req.Topic, req.QueueID); ok {
-			if end, _ := q.KnownEnd(); end != b.MaxOffset {
-				if read, err = s.get(ctx, req, b); err != nil {
-					return nil, s.explained(err)
-				}
-			}
-			if req.Offset > b.MaxOffset && s.log.Max() < s.inherited.Load() && req.Offset <= q.NextOffset() {
-				// The last master has shown the reader messages that this one still hides.
-				b.Status, b.NextOffset = getmessage.OffsetOverflowOne, req.Offset
-			}
 		}
 	default:
 		if b.NextOffset >= b.MaxOffset && !generation.IsWatched(req) {
@@ -97,6 +86,30 @@ func (s *Store) answer(
 	}
 	for o := s.observers.Load(); o != nil; o = o.next {
 		o.Pulled(b)
+	}
+	return read, nil
+}
+
+// retryAtEnd repeats a pull that has found nothing, if the queue has another end after dispatch. An append does not
+// wait for dispatch, so its message may be only in the log. The result is the generation of the batch.
+func (s *Store) retryAtEnd(
+	ctx context.Context, req *getmessage.Request, b *getmessage.Batch, read *generation.Generation,
+) (_ *generation.Generation, err error) {
+	if err := s.dispatch.Refresh(ctx); err != nil {
+		return nil, err
+	}
+	q, ok := s.view.Find(req.Topic, req.QueueID)
+	if !ok {
+		return read, nil
+	}
+	if end, _ := q.KnownEnd(); end != b.MaxOffset {
+		if read, err = s.get(ctx, req, b); err != nil {
+			return nil, err
+		}
+	}
+	if req.Offset > b.MaxOffset && s.log.Max() < s.inherited.Load() && req.Offset <= q.NextOffset() {
+		// The last master has shown the reader messages that this one still hides.
+		b.Status, b.NextOffset = getmessage.OffsetOverflowOne, req.Offset
 	}
 	return read, nil
 }

@@ -118,6 +118,8 @@ func (r *Reader) Get(ctx context.Context, q Queue, req *Request, b *Batch) (err 
 	return nil
 }
 
+// get checks the offset against the bounds of the queue, prepares a scan, reads the records, and concludes. An offset
+// outside the bounds needs no scan, unless it is too small: another node or the archive may still have its message.
 func (r *Reader) get(ctx context.Context, q Queue, req *Request, b *Batch) error {
 	// The end of the log is read before the end of the queue, as in RocketMQ: an entry above it is newer.
 	_, logMax := r.Log.Bounds()
@@ -148,19 +150,30 @@ func (r *Reader) get(ctx context.Context, q Queue, req *Request, b *Batch) error
 		b.Lost = b.MinOffset - max(req.Offset, 0)
 		return s.readExpired(ctx, req.Offset)
 	}
+	s.setChecks(req)
+	err := s.read(ctx, req.Offset)
+	if errors.Is(err, errMoved) { // the bounds are outdated
+		b.reset()
+		return r.get(ctx, q, req, b)
+	}
+	return s.conclude(ctx, req, err)
+}
+
+// setChecks selects the records that the scan checks in full, and those whose checksums it verifies.
+func (s *scan) setChecks(req *Request) {
 	switch {
-	case r.Strict || r.distrusts.Load():
+	case s.Strict || s.distrusts.Load():
 		s.verifyBelow = math.MaxInt64
 	case req.Verify:
 		s.verifyBelow = s.fresh
 	}
 	s.isRelayed = generation.IsRelayed(req)
 	s.checkAll = req.CheckAll || req.Filter != nil || req.Verify || s.verifyBelow > 0
-	err := s.read(ctx, req.Offset)
-	switch {
-	case errors.Is(err, errMoved):
-		b.reset()
-		return r.get(ctx, q, req, b)
+}
+
+// conclude sets the status and the decision of a batch whose read has ended with err, which may be nil.
+func (s *scan) conclude(ctx context.Context, req *Request, err error) error {
+	switch b := s.b; {
 	case len(b.records) > 0:
 		b.Status = Found
 	case errors.Is(err, consumequeue.ErrRebuilding):

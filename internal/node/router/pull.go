@@ -103,19 +103,11 @@ type Verdict struct {
 }
 
 // Decide returns the verdict on a pull that has read a batch, and corrects the batch's NextOffset.
+//
+// It finds the status of the pull, chooses the node for the next one, and reports a consumer that this node cannot
+// serve. Only then does it choose between a long poll and an answer, because a consumer that must leave does not wait.
 func (r *Router) Decide(p *Pull, batch *getmessage.Batch) Verdict {
-	if !p.Moved && p.epochs != r.options.Offsets.Epochs() { // the batch may contain messages of the new epoch
-		r.Resume(p)
-	}
-	status := routing.Status(batch.Status) // both enumerations have the same order
-	switch {
-	case p.Moved:
-		status = routing.OffsetReset
-		batch.NextOffset = p.Request.Offset
-	case p.Outdated:
-		status = routing.NoMatchedMessage
-		batch.NextOffset = p.ID.Offset
-	}
+	status := r.statusOf(p, batch)
 	answer, reason := r.route(p, batch, status)
 	answer, reason = r.routeExpired(p, batch, answer, reason)
 	holds := r.mustHold(p, batch, answer)
@@ -132,16 +124,7 @@ func (r *Router) Decide(p *Pull, batch *getmessage.Batch) Verdict {
 		r.announce()
 		leaves = true
 	}
-
-	// A pull waits a second time only if its filter has rejected the records that woke it. If more have arrived
-	// since, they wake it at once. A pull that should move to a slave is answered, because the answer names that slave.
-	rejected := p.Waited && !p.Outdated && status == routing.NoMatchedMessage &&
-		batch.NextOffset > p.Request.Offset && !batch.Decision.SuggestSlave
-	empty := !p.Waited && answer.Code == routing.PullNotFound && !leaves
-	if (rejected || empty) && time.Now().Before(p.Deadline) {
-		if rejected {
-			p.Request.Offset = batch.NextOffset
-		}
+	if isEmpty := answer.Code == routing.PullNotFound && !leaves; p.prepareWait(batch, status, isEmpty) {
 		if reason == CaughtUp { // it returns only after the long poll
 			reason = Waiting
 		}
@@ -152,6 +135,39 @@ func (r *Router) Decide(p *Pull, batch *getmessage.Batch) Verdict {
 	r.verdicts.put(p.ID.key(), answer.Broker, reason, time.Time{})
 	repeats := answer.Code == routing.PullRetryImmediately && batch.NextOffset == p.Request.Offset
 	return Verdict{Answer: answer, Holds: holds, Delays: repeats && !leaves && r.options.Rules != routing.RocketMQ}
+}
+
+// statusOf returns the status of a batch for the rules. If the consumer was moved or its filter has changed, the batch
+// does not count, and statusOf sets its NextOffset to where the consumer pulls again.
+func (r *Router) statusOf(p *Pull, batch *getmessage.Batch) routing.Status {
+	if !p.Moved && p.epochs != r.options.Offsets.Epochs() { // the batch may contain messages of the new epoch
+		r.Resume(p)
+	}
+	switch {
+	case p.Moved:
+		batch.NextOffset = p.Request.Offset
+		return routing.OffsetReset
+	case p.Outdated:
+		batch.NextOffset = p.ID.Offset
+		return routing.NoMatchedMessage
+	}
+	return routing.Status(batch.Status) // both enumerations have the same order
+}
+
+// prepareWait reports whether a pull begins a long poll, and if so moves it past the records that it has rejected.
+//
+// A pull waits a second time only if its filter has rejected the records that woke it. If more have arrived
+// since, they wake it at once. A pull that should move to a slave is answered, because the answer names that slave.
+func (p *Pull) prepareWait(batch *getmessage.Batch, status routing.Status, isEmpty bool) bool {
+	if !p.Waited {
+		return isEmpty && time.Now().Before(p.Deadline)
+	}
+	rejected := !p.Outdated && status == routing.NoMatchedMessage && batch.NextOffset > p.Request.Offset
+	if !rejected || batch.Decision.SuggestSlave || !time.Now().Before(p.Deadline) {
+		return false
+	}
+	p.Request.Offset = batch.NextOffset
+	return true
 }
 
 // mustHold reports whether the node that an answer names lacks the last change of the consumer's position. Foreign
