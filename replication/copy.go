@@ -140,23 +140,7 @@ func (c *copier) frame(ctx context.Context, k kind, b []byte) error {
 	case kindRefuse:
 		return c.link.refusal(b)
 	case kindWelcome:
-		if c.version != 0 {
-			return fmt.Errorf("%w: a second welcome", ErrWire)
-		}
-		w, err := decodeWelcome(b)
-		if err != nil {
-			return err
-		}
-		if c.result.Report, err = c.link.reportIn(w.Report); err != nil {
-			return err
-		}
-		if c.purpose == toComplete && c.n.contains(w.Tail, w.End) {
-			c.complete, c.result.Contained = true, true // the other log is a part of this one, whatever its epochs are
-			return nil
-		}
-		c.version = cmp.Or(w.Version, wireVersion)
-		c.docs.version = c.version
-		return c.welcomed(ctx, &w)
+		return c.receiveWelcome(ctx, b)
 	case kindNumbering:
 		return c.receiveNumbering(ctx, b)
 	case kindCompare:
@@ -186,6 +170,27 @@ func (c *copier) frame(ctx context.Context, k kind, b []byte) error {
 	default:
 		return fmt.Errorf("%w: kind %d from a master", ErrWire, k)
 	}
+}
+
+// receiveWelcome adopts the report and the protocol version of the other node, and goes on to the start of the copy.
+func (c *copier) receiveWelcome(ctx context.Context, b []byte) error {
+	if c.version != 0 {
+		return fmt.Errorf("%w: a second welcome", ErrWire)
+	}
+	w, err := decodeWelcome(b)
+	if err != nil {
+		return err
+	}
+	if c.result.Report, err = c.link.reportIn(w.Report); err != nil {
+		return err
+	}
+	if c.purpose == toComplete && c.n.contains(w.Tail, w.End) {
+		c.complete, c.result.Contained = true, true // the other log is a part of this one, whatever its epochs are
+		return nil
+	}
+	c.version = cmp.Or(w.Version, wireVersion)
+	c.docs.version = c.version
+	return c.welcomed(ctx, &w)
 }
 
 // records appends received bytes of the log, and acknowledges them.

@@ -47,17 +47,8 @@ func (s *server) stream(ctx context.Context, from int64) error {
 		}
 		switch {
 		case f.next < ends.Written:
-			if ends.Written-f.next > blockSize {
-				s.peer.setState("catches up")
-			} else {
-				s.flight.add(ends.Written)
-			}
-			segment := f.next / log.SegmentSize()
-			if err := f.block(ctx, ends.Written, ends); err != nil {
+			if err := s.sendRecords(ctx, f, &ends); err != nil {
 				return err
-			}
-			if f.next/log.SegmentSize() > segment { // before the slave can be full
-				s.n.parts.Retention.FollowEnd()
 			}
 			sent = ends
 			if f.next < ends.Written {
@@ -79,6 +70,23 @@ func (s *server) stream(ctx context.Context, from int64) error {
 			return err
 		}
 	}
+}
+
+// sendRecords sends the next block of the log. Only a block that can reach the end of the log counts as a group.
+func (s *server) sendRecords(ctx context.Context, f *feed, ends *commitlog.Ends) error {
+	if ends.Written-f.next > blockSize {
+		s.peer.setState("catches up")
+	} else {
+		s.flight.add(ends.Written)
+	}
+	segment := f.next / s.n.log.SegmentSize()
+	if err := f.block(ctx, ends.Written, *ends); err != nil {
+		return err
+	}
+	if f.next/s.n.log.SegmentSize() > segment { // before the slave can be full
+		s.n.parts.Retention.FollowEnd()
+	}
+	return nil
 }
 
 // fullGroup is the size, in bytes, from which a group waits for nothing. A larger one saves no time, and the slave
