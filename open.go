@@ -148,9 +148,6 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 	}
 	fetcher := history.NewFetcher(s.view)
 	s.fetched.SetSource(fetcher)
-	s.history = history.History{
-		Queues: s.view, Fetched: s.fetched, Health: s.health, CheckRole: s.checkFetches, Get: s.Get,
-	}
 	s.access = parts.NewAccess(parts.Parts{
 		Appender: s.appender, Health: s.health, Retention: s.retention, Work: s.work, Repair: s.openRepairer(),
 		Reserve: s.reserve, Threshold: s.threshold, Flushed: s.options.Durability == Flushed,
@@ -263,7 +260,7 @@ func (s *Store) openParts(previous layout.Checkpoint) error {
 	return nil
 }
 
-// openView creates the view of readers, and the parts that only it needs.
+// openView creates the view of readers, its history, and the parts that only they need.
 func (s *Store) openView() {
 	s.single = record.Source{
 		Log: s.log, ReadAhead: s.readAhead, LastRewind: s.dispatch.LastRewind, AwaitRepair: s.awaitRepair,
@@ -288,6 +285,9 @@ func (s *Store) openView() {
 		Dispatcher: s.dispatch, Tombstones: s.tombstones, Trims: s.trims, Sources: others, Records: &s.single,
 		Watchers: &s.waiters.Watchers, ReadOnly: s.readOnly, NextOffset: s.nextOffset, Counts: s.catalog,
 	})
+	s.history = history.History{
+		Queues: s.view, Fetched: s.fetched, Health: s.health, CheckRole: s.checkFetches, Get: s.Get,
+	}
 	s.archiver = s.newArchiver()
 	others.SetArchive(s.archiver)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/record"
 	"github.com/warmlog/warmlog/internal/store/work"
@@ -111,7 +112,8 @@ func (s *Store) putWithCommit(
 		Fault:  c.checkOffsets(),
 		Verify: func() (bool, error) { return s.verifyLast(ctx, c) },
 		First: func(offset int64) (int64, error) {
-			return s.history.Brief().AtLeast(context.WithoutCancel(ctx), c.Topic, c.QueueID, offset)
+			ctx := context.WithoutCancel(ctx)
+			return s.history.Brief().First(ctx, c.Topic, c.QueueID, offset, history.Fetchable, history.WaitIfUnsure)
 		},
 	}
 	err = s.groups.Commit(ctx, commit, parts.Batch{

@@ -5,6 +5,7 @@ import (
 
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/generation"
+	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/view"
 	"github.com/warmlog/warmlog/message"
 )
@@ -57,11 +58,8 @@ func (s *Store) reportMessages(
 		return yield
 	}
 	read := q.Generation()
-	known, _ := q.Beginning(ctx) // the iteration reports the error
-	first := known.Local
-	if archive, ok := known.Direct(); ok {
-		first = archive.First
-	}
+	// The iteration reports the error.
+	first, _ := s.history.First(ctx, q.Topic(), q.ID(), 0, history.InArchive, history.AskNone)
 	return func(v *message.View, err error) bool {
 		if err == nil {
 			s.reportRead(read, first, from, v.QueueOffset()+1)

@@ -224,7 +224,8 @@ func (s *Store) QueueBounds(ctx context.Context, topic string, id int32) (min, m
 		return min, max, err
 	}
 	if q, ok := s.view.Find(topic, id); ok && q.HasArchived(ctx) {
-		if first, err := s.history.FirstArchived(ctx, q); err != nil || first < min {
+		first, err := s.history.First(ctx, topic, id, 0, history.InArchive, history.AskOnce)
+		if err != nil || first < min {
 			return first, max, s.explained(err)
 		}
 	}

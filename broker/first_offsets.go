@@ -6,6 +6,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/sources"
 )
 
@@ -17,25 +18,15 @@ func queueFields(topic string, queue int32) remoting.Fields {
 	return remoting.Fields{{Name: "topic", Value: topic}, {Name: "queueId", Value: strconv.Itoa(int(queue))}}
 }
 
-// asksSources reports whether this broker can get the first message of a queue. If not, it answers for its own log.
-func (b *Broker) asksSources(topic string, queue int32) bool {
-	q, exists := b.parts.Queues.Find(topic, queue)
-	if !exists {
-		return false
-	}
-	known, _ := q.Beginning(b.ctx) // the bounds of the queue have the same error
-	return b.replication.IsMaster() || !known.NeedsMaster()
-}
-
 // firstOffset returns the offset of the first message of a queue that consumers can get. While a source is absent, that
-// is the one which it has reported last.
+// is the one which it has reported last. A slave that cannot ask for that message answers for its own log.
 func (b *Broker) firstOffset(topic string, queue int32) (int64, error) {
 	low, _, err := b.offsets.Bounds(topic, queue)
 	q, exists := b.parts.Queues.Find(topic, queue)
-	if err != nil || !exists || low == 0 || !b.asksSources(topic, queue) {
+	if err != nil || !exists || low == 0 || !b.parts.History.CanAsk(b.ctx, q) {
 		return low, err
 	}
-	first, err := b.parts.History.Brief().First(b.ctx, topic, queue)
+	first, err := b.parts.History.Brief().First(b.ctx, topic, queue, 0, history.Fetchable, history.Wait)
 	if errors.Is(err, sources.ErrAbsent) {
 		if known, failed := q.Beginning(b.ctx); failed == nil && known.IsReported {
 			return known.First, nil
@@ -70,13 +61,13 @@ func (b *Broker) offsetByTime(topic string, queue int32, stored int64, bound con
 func (b *Broker) olderTime(topic string, queue int32, own int64) (int64, error) {
 	q, exists := b.parts.Queues.Find(topic, queue)
 	low, _, err := b.offsets.Bounds(topic, queue)
-	if err != nil || !exists || low == 0 || !b.asksSources(topic, queue) {
+	if err != nil || !exists || low == 0 || !b.parts.History.CanAsk(b.ctx, q) {
 		return own, err
 	}
-	history := b.parts.History.Brief()
-	off, err := history.First(b.ctx, topic, queue)
+	brief := b.parts.History.Brief()
+	off, err := brief.First(b.ctx, topic, queue, 0, history.Fetchable, history.Wait)
 	for ; err == nil && off < low; off++ { // past corrupt messages
-		stored, ok, err := history.StoreTime(b.ctx, q, off)
+		stored, ok, err := brief.StoreTime(b.ctx, q, off)
 		if ok || err != nil {
 			return stored, err
 		}

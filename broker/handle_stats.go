@@ -20,6 +20,7 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/base/fastjson"
 	nodeoffsets "github.com/warmlog/warmlog/internal/node/offsets"
+	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
 )
@@ -189,8 +190,8 @@ func (b *Broker) topicStats(r *remoting.Request, answer *remoting.Command) error
 	return offsetTable(answer, "topicPutTps", b.traffic.SendRate(name), func(w *fastjson.Writer) error {
 		return b.writeQueues(w, name, 0, max(topic.ReadQueues, topic.WriteQueues), func(queue int32) error {
 			min, max, err := b.offsets.Bounds(name, queue)
-			if q, ok := b.parts.Queues.Find(name, queue); ok && err == nil && min > 0 {
-				min, err = b.parts.History.Estimate(b.ctx, q)
+			if err == nil && min > 0 {
+				min, err = b.parts.History.First(b.ctx, name, queue, 0, history.Anywhere, history.AskOnce)
 			}
 			if err == nil {
 				stored := b.lastStoreTime(answer, name, queue, max)

@@ -66,6 +66,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/turns"
 	"github.com/warmlog/warmlog/internal/node/waitline"
 	"github.com/warmlog/warmlog/internal/node/workgroups"
+	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/retention"
 	"github.com/warmlog/warmlog/internal/store/work"
@@ -252,16 +253,18 @@ func (g *Group) Seek(ctx context.Context, topic string, queueID int32, offset in
 // SeekVersion is like [Group.Seek], and stores a number that [Group.Position] returns. A caller that records resets outside
 // the log can then detect that a power cut or fail-over has lost one.
 func (g *Group) SeekVersion(ctx context.Context, topic string, queueID int32, offset, version int64) error {
-	if low, _, err := parts.Of(g.store).LocalBounds(ctx, topic, queueID); err == nil && offset < low {
+	p := parts.Of(g.store)
+	if low, _, err := p.LocalBounds(ctx, topic, queueID); err == nil && offset < low {
 		// A slave may have older messages.
-		if offset, err = parts.Of(g.store).History.AtLeast(ctx, topic, queueID, offset); err != nil {
+		offset, err = p.History.First(ctx, topic, queueID, offset, history.Fetchable, history.WaitIfUnsure)
+		if err != nil {
 			return err
 		}
 	}
 	defer g.fence.Await(ctx, topic)
 	return g.commitQueue(ctx, topic, queueID, func(st *journal.State, q queue, low, high int64) error {
 		if offset < low {
-			known, err := workgroups.Beginning(ctx, g.store, topic, queueID)
+			known, err := p.History.First(ctx, topic, queueID, 0, history.Fetchable, history.AskNone)
 			if err != nil {
 				return err
 			}

@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/remote"
+	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/sources"
 	"github.com/warmlog/warmlog/internal/store/work"
@@ -391,7 +392,8 @@ func (t *taking) locate(ctx context.Context, p plan) (more bool, err error) {
 	g := t.g
 	inTime, cancel := context.WithTimeout(ctx, remote.Patience)
 	defer cancel()
-	first, err := parts.Of(g.store).History.Brief().First(inTime, t.req.Topic, t.req.QueueID)
+	brief := parts.Of(g.store).History.Brief()
+	first, err := brief.First(inTime, t.req.Topic, t.req.QueueID, 0, history.Fetchable, history.Wait)
 	if errors.Is(err, sources.ErrAbsent) {
 		return false, ctx.Err()
 	} else if err != nil {

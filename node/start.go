@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/node/offsets"
+	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/parts"
 )
 
@@ -118,5 +119,5 @@ func (n *Node) firstOffset(ctx context.Context, topic string, queue int32, stays
 	case err != nil || first == 0:
 		return 0, err
 	}
-	return parts.Of(n.store).History.First(ctx, topic, queue)
+	return parts.Of(n.store).History.First(ctx, topic, queue, 0, history.Fetchable, history.Wait)
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/history"
 )
 
 // gap is a run of journal records that a replay could not read. They can have had any changes.
@@ -164,12 +165,12 @@ func (r *replay) fallBack(ctx context.Context) error {
 			continue
 		}
 		next := min(cursor.Value, p.doubt)
-		if q, ok := s.j.parts.Queues.Find(cursors.Topic, cursors.QueueID); ok && next == 0 {
-			known, err := q.Beginning(ctx) // messages that have expired long ago would count as lost
+		if next == 0 { // messages that have expired long ago would count as lost
+			topic, id := cursors.Topic, cursors.QueueID
+			next, err = s.j.parts.History.First(ctx, topic, id, 0, history.Anywhere, history.AskNone)
 			if err != nil {
 				return err
 			}
-			next = known.First
 		}
 		if begun {
 			next = min(next, cursor.Value)

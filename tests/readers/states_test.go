@@ -14,7 +14,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/internal/node/workgroups"
+	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -167,7 +167,7 @@ func (w *world) change() {
 			other, err := warmlog.Open(w.master.dir, warmlog.Options{ReadOnly: true})
 			must(t, err)
 			defer func() { must(t, other.Close()) }()
-			first, err := workgroups.Beginning(t.Context(), other, topic, 0)
+			first, err := parts.Of(other).History.First(t.Context(), topic, 0, 0, history.Fetchable, history.AskNone)
 			must(t, err)
 			return first == 3
 		})

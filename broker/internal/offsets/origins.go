@@ -4,6 +4,7 @@ import (
 	"maps"
 	"sync"
 
+	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/view"
 )
 
@@ -93,7 +94,7 @@ func (o *Offsets) divide(q view.Queue, physical int64) (first, later int64, err 
 		return known.First, known.First, nil
 	}
 	if later, err = o.history.OffsetAt(o.ctx, q, physical); err == nil {
-		first, err = o.history.First(o.ctx, q.Topic(), q.ID())
+		first, err = o.history.First(o.ctx, q.Topic(), q.ID(), 0, history.Fetchable, history.Wait)
 	}
 	return min(first, later), later, err
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/sources"
 	"github.com/warmlog/warmlog/progress"
@@ -27,7 +28,7 @@ func (o *Offsets) ReadableFrom(topic string, queue int32, from int64) (next, end
 	if err != nil || from >= low || low == 0 {
 		return max(from, low), end, err
 	}
-	next, err = o.history.AtLeast(o.ctx, topic, queue, max(from, 0))
+	next, err = o.history.First(o.ctx, topic, queue, max(from, 0), history.Fetchable, history.WaitIfUnsure)
 	return next, end, err
 }
 

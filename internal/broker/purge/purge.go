@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/base/tasks"
+	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/trim"
 )
@@ -125,11 +126,10 @@ func (p *Purge) trimQueue(ctx context.Context, s selected) (q Queue, err error) 
 	if err != nil {
 		return q, err
 	}
-	var first int64
-	if queue, ok := parts.Of(p.store).Queues.Find(topic, s.id); ok { // a trim also hides the messages of a slave
-		if first, err = parts.Of(p.store).History.Estimate(ctx, queue); err != nil {
-			return q, err
-		}
+	// A trim also hides the messages of a slave.
+	first, err := parts.Of(p.store).History.First(ctx, topic, s.id, 0, history.Anywhere, history.AskOnce)
+	if err != nil {
+		return q, err
 	}
 	below, err := p.firstToKeep(ctx, s)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/readers"
 	"github.com/warmlog/warmlog/internal/store/work"
@@ -73,7 +74,7 @@ func SkipRemoved(ctx context.Context, store *warmlog.Store, lag *progress.Lag) e
 	}
 	first, _, err := q.Bounds(ctx)
 	if err == nil && lag.Offset < first {
-		first, err = parts.Of(store).History.Estimate(ctx, q)
+		first, err = parts.Of(store).History.First(ctx, lag.Topic, lag.QueueID, 0, history.Anywhere, history.AskOnce)
 	}
 	if err == nil {
 		lag.Offset = max(lag.Offset, min(first, lag.End))

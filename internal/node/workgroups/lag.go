@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/schedule/journal"
@@ -33,23 +34,10 @@ func Bounds(
 	if low, high, err = parts.Of(store).LocalBounds(ctx, topic, id); errors.Is(err, warmlog.ErrUnknownQueue) {
 		err = nil
 	}
-	if err == nil && oldestOf(st, cursor) < low {
-		low, err = Beginning(ctx, store, topic, id)
+	if err == nil && oldestOf(st, cursor) < low { // a work queue cannot be sent to a slave, so it has to fetch
+		low, err = parts.Of(store).History.First(ctx, topic, id, 0, history.Fetchable, history.AskNone)
 	}
 	return min(low, high), high, err
-}
-
-// Beginning returns the first offset of a queue in the group, as far as this node knows it, or 0 for an unknown queue.
-func Beginning(ctx context.Context, store *warmlog.Store, topic string, id int32) (int64, error) {
-	q, ok := parts.Of(store).Queues.Find(topic, id)
-	if !ok {
-		return 0, nil
-	}
-	b, err := q.Beginning(ctx)
-	if !b.IsSupplied() { // a work queue cannot be sent to a slave
-		return b.Local, err
-	}
-	return b.First, err
 }
 
 // oldestOf returns an offset below which a group is done with all messages.

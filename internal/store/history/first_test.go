@@ -15,8 +15,8 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/remote"
-	"github.com/warmlog/warmlog/internal/node/workgroups"
 	"github.com/warmlog/warmlog/internal/store/health"
+	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/sources"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
@@ -77,38 +77,27 @@ func TestFirstOffsetInEachState(t *testing.T) {
 			mark = "?"
 			return s.Get(ctx, r, b)
 		}
-		q, exists := h.Queues.Find(topic, id)
 		var got []string
-		for i, column := range []func(context.Context) (int64, error){
-			func(ctx context.Context) (int64, error) {
-				known, err := q.Beginning(ctx)
-				return known.First, err
-			},
-			func(ctx context.Context) (int64, error) { return workgroups.Beginning(ctx, s, topic, id) },
-			func(ctx context.Context) (int64, error) { // as in Store.reportMessages
-				known, err := q.Beginning(ctx)
-				if archive, ok := known.Direct(); ok {
-					return archive.First, err
-				}
-				return known.Local, err
-			},
-			func(ctx context.Context) (int64, error) { return h.Estimate(ctx, q) },
-			func(ctx context.Context) (int64, error) { // it calls FirstArchived
-				first, _, err := s.QueueBounds(ctx, topic, id)
-				return first, err
-			},
-			func(ctx context.Context) (int64, error) { return h.First(ctx, topic, id) },
-			func(ctx context.Context) (int64, error) { return h.Brief().First(ctx, topic, id) },
-			func(ctx context.Context) (int64, error) { return h.AtLeast(ctx, topic, id, 5) },
-			func(ctx context.Context) (int64, error) { return h.AtLeast(ctx, topic, id, 11) },
-			func(ctx context.Context) (int64, error) { return h.AtLeast(ctx, topic, id, 55) },
+		for _, column := range []struct {
+			*history.History
+			from   int64
+			reach  history.Reach
+			effort history.Effort
+		}{
+			{h, 0, history.Anywhere, history.AskNone},
+			{h, 0, history.Fetchable, history.AskNone},
+			{h, 0, history.InArchive, history.AskNone},
+			{h, 0, history.Anywhere, history.AskOnce},
+			{h, 0, history.InArchive, history.AskOnce},
+			{h, 0, history.Fetchable, history.Wait},
+			{h.Brief(), 0, history.Fetchable, history.Wait},
+			{h, 5, history.Fetchable, history.WaitIfUnsure},
+			{h, 11, history.Fetchable, history.WaitIfUnsure},
+			{h, 55, history.Fetchable, history.WaitIfUnsure},
 		} {
-			if !exists && i < 5 && i != 1 { // these need a queue, and their callers take 0 without one
-				column = func(context.Context) (int64, error) { return 0, nil }
-			}
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 			began := time.Now()
-			first, err := column(ctx)
+			first, err := column.First(ctx, topic, id, column.from, column.reach, column.effort)
 			if ctx.Err() != nil {
 				mark = "++"
 			} else if time.Since(began) >= 2*time.Second {

@@ -26,7 +26,7 @@ import (
 )
 
 // History searches the queues of a store. While a node that may have older messages does not answer, a search waits
-// until its context ends. Do not call it with a lock held, except for [History.HasOlder].
+// until its context ends. Do not call it with a lock held, except for [History.HasOlder] and with [AskNone].
 type History struct {
 	Queues  *view.Queues
 	Fetched *remote.Cache
@@ -61,66 +61,9 @@ func (h *History) isOutOfPatience(began time.Time, nodes []sources.Older) bool {
 	return h.patience > 0 && (isHopeless || time.Since(began) >= h.patience)
 }
 
-// asks reports whether this node can get the first message of a queue.
-func (h *History) asks(known *view.Beginning) bool {
-	return !known.NeedsMaster() || h.Queues.Sources().IsMaster()
-}
-
 // HasOlder reports whether this store fetches messages of a queue that have expired here. It does not wait.
 func (h *History) HasOlder(ctx context.Context, topic string, id int32) bool {
 	return h.Fetched.Offers(ctx, remote.Name{Topic: topic, QueueID: id}, remote.Expired)
-}
-
-// First returns the offset of the first message of a queue that a reader can get, or 0 for an unknown queue. Unlike
-// view.Queue.Beginning it includes what other nodes have deleted a moment ago. A slave asks no node, and a master that
-// loses its role during the wait returns warmlog.ErrRole.
-func (h *History) First(ctx context.Context, topic string, id int32) (int64, error) {
-	q, ok := h.Queues.Find(topic, id)
-	if !ok {
-		return 0, nil
-	}
-	known, err := q.Beginning(ctx)
-	switch {
-	case err != nil || !known.IsSupplied():
-		return known.Local, err
-	case !h.asks(&known):
-		return known.First, nil
-	}
-	var b getmessage.Batch
-	defer b.Release()
-	err = h.Read(ctx, q, -1, &b)
-	return b.MinOffset, err
-}
-
-// AtLeast returns an offset of a queue, or the first one if that is higher. It needs no absent node that has reported
-// messages from that offset on.
-func (h *History) AtLeast(ctx context.Context, topic string, id int32, off int64) (int64, error) {
-	q, ok := h.Queues.Find(topic, id)
-	if !ok {
-		return off, nil
-	}
-	known, err := q.Beginning(ctx)
-	if err != nil || off >= known.Local || off >= known.First && known.IsReported && !known.CanAnswer() {
-		return off, err
-	}
-	first, err := h.First(ctx, topic, id)
-	return max(off, first), err
-}
-
-// Estimate returns the first offset of a queue for lags and statistics. It is that of view.Queue.Beginning, unless a
-// connected node has to be asked because it has not reported its queues.
-func (h *History) Estimate(ctx context.Context, q view.Queue) (int64, error) {
-	known, err := q.Beginning(ctx)
-	if err != nil || known.IsReported || !known.CanAnswer() || known.NeedsMaster() && h.CheckRole() != nil {
-		return known.First, err
-	}
-	var b getmessage.Batch
-	defer b.Release()
-	if isAnswered, _ := h.readOnce(ctx, q, -1, &b); !isAnswered {
-		known, err = q.Beginning(ctx) // a source is not asked once it has reported that it has nothing
-		return known.First, cmp.Or(err, ctx.Err())
-	}
-	return b.MinOffset, nil
 }
 
 // TimeOfOlder returns the store time of a message that only another node has, for the age of a lag. ok is false for any
@@ -260,12 +203,12 @@ func (h *History) olderThan(
 		return h.keyAt(ctx, q, off, key)
 	}}
 	known, err := q.Beginning(ctx)
-	switch archive, ok := known.Direct(); {
+	switch {
 	case err != nil || own > known.Local:
-	case h.asks(&known):
-		older.Min, err = h.First(ctx, q.Topic(), q.ID())
-	case ok: // a slave cannot ask a node with still older messages
-		older.Min = archive.First
+	case h.CanAsk(ctx, q):
+		older.Min, err = h.First(ctx, q.Topic(), q.ID(), 0, Fetchable, Wait)
+	default: // a slave cannot ask a node with still older messages
+		older.Min = InArchive.firstOf(&known)
 	}
 	older.Min = min(older.Min, own)
 	return older, err

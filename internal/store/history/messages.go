@@ -35,16 +35,3 @@ func (h *History) Archived(
 	}
 	return true
 }
-
-// FirstArchived is [History.Estimate] without the messages that only a node has, which may not have reported its trims.
-func (h *History) FirstArchived(ctx context.Context, q view.Queue) (int64, error) {
-	first, err := h.Estimate(ctx, q)
-	if err != nil {
-		return first, err
-	}
-	known, err := q.Beginning(ctx)
-	if archive, ok := known.Direct(); ok {
-		return max(first, archive.First), err
-	}
-	return known.Local, err
-}

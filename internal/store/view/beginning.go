@@ -9,7 +9,8 @@ import (
 	"github.com/warmlog/warmlog/internal/store/trim"
 )
 
-// Beginning is where a queue begins in the group. It needs no answer of another node.
+// Beginning is where a queue begins in the group. It needs no answer of another node. A caller that only wants an
+// offset uses history.History.First.
 type Beginning struct {
 	// First is at or below the first message that any node has for consumers. Local is the first one of this log.
 	First, Local int64
