@@ -16,21 +16,13 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 var must = storetest.Must
 
-func build(t testing.TB, name string) string {
-	if _, err := exec.LookPath("go"); err != nil {
-		t.Skip("needs go in PATH")
-	}
-	program := filepath.Join(t.TempDir(), name)
-	if out, err := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", program, "./"+name).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	return program
-}
+func build(t testing.TB, name string) string { return testproc.Build(t, "./examples/"+name) }
 
 // start runs a program in its directory until kill is called or the test ends.
 func start(t *testing.T, program string, args ...string) (stdout io.Reader, kill func()) {

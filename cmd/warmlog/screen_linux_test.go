@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 	"golang.org/x/sys/unix"
 )
 
@@ -14,7 +15,7 @@ import (
 type screen struct {
 	device   *os.File // for the command
 	keyboard io.Writer
-	text     *output
+	text     *testproc.Log
 }
 
 func newScreen(t *testing.T) screen {
@@ -30,7 +31,7 @@ func newScreen(t *testing.T) screen {
 	device, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
 	storetest.Must(t, err)
 	t.Cleanup(func() { _ = device.Close() })
-	s := screen{device, user, new(output)}
+	s := screen{device, user, new(testproc.Log)}
 	go func() { _, _ = io.Copy(s.text, user) }() // until it is closed
 	return s
 }

@@ -12,12 +12,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/testing/fixtures"
 	"github.com/warmlog/warmlog/internal/testing/tempdir"
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -100,28 +100,9 @@ type process struct {
 	in   io.WriteCloser
 	out  *bufio.Reader
 	pipe *os.File // that out reads
-	err  *output
+	err  *testproc.Log
 	acks []ackJSON
 	at   string // the address of a master
-}
-
-// output is a buffer that can be read while it is written.
-type output struct {
-	mu   sync.Mutex
-	text []byte // guarded by mu
-}
-
-func (o *output) Write(b []byte) (int, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.text = append(o.text, b...)
-	return len(b), nil
-}
-
-func (o *output) String() string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return string(o.text)
 }
 
 // start starts the tool.
@@ -139,7 +120,7 @@ func prepare(t *testing.T, args ...string) *process {
 	if slices.Contains([]string{"append", "master", "replicate", "serve"}, args[0]) {
 		args = slices.Concat(args[:1], []string{"--grace", "1h"}, args[1:]) // for a slow disk
 	}
-	p := &process{Cmd: exec.Command(os.Args[0], args...), t: t, err: &output{}}
+	p := &process{Cmd: exec.Command(os.Args[0], args...), t: t, err: &testproc.Log{}}
 	p.Env = append(os.Environ(), asTool+"=1", "GORACE=atexit_sleep_ms=0") // the default delays each exit by a second
 	p.Stderr = p.err
 	var err error

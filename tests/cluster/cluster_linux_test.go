@@ -153,7 +153,7 @@ func (c *cluster) report() string {
 		}
 	}
 	for _, n := range c.machines() {
-		fmt.Fprintf(&text, "log of %s:\n%s", n.name, n.lastLines(8))
+		fmt.Fprintf(&text, "log of %s:\n%s", n.name, n.log.LastLines(8))
 	}
 	return text.String()
 }

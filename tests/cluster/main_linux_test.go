@@ -17,6 +17,8 @@ import (
 
 	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/fixtures"
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 )
 
 // Environment of the child processes of a test run.
@@ -70,9 +72,8 @@ func runIsolated() (code int, err error) {
 	}
 	defer os.RemoveAll(dir)
 	tool := filepath.Join(dir, "warmlog")
-	build := exec.Command("go", "build", "-ldflags=-s -w", "-o", tool, "github.com/warmlog/warmlog/cmd/warmlog")
-	if out, err := build.CombinedOutput(); err != nil {
-		return 0, fmt.Errorf("go build: %w: %s", err, out)
+	if err := testproc.BuildFrom(fixtures.Checkout(), testproc.Tool, tool); err != nil {
+		return 0, err
 	}
 	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr

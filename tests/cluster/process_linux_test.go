@@ -1,17 +1,15 @@
 package cluster_test
 
 import (
-	"bytes"
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
-	"slices"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -22,7 +20,7 @@ type process struct {
 	program string
 	args    []string
 	env     []string
-	log     string          // file with its output
+	log     testproc.Log    // of all runs
 	ended   func(err error) // is called when it ends by itself
 	running *exec.Cmd       // guarded by mu
 	stopped chan struct{}   // closed when it is not started again
@@ -32,8 +30,7 @@ type process struct {
 const restartPause = 300 * time.Millisecond
 
 func newProcess(t testing.TB, h *host, program string, args ...string) *process {
-	log := filepath.Join(t.TempDir(), "log")
-	p := &process{host: h, t: t, program: program, args: args, log: log, ended: func(error) {}}
+	p := &process{host: h, t: t, program: program, args: args, ended: func(error) {}}
 	t.Cleanup(p.kill)
 	return p
 }
@@ -55,13 +52,8 @@ func (p *process) start() error {
 
 // execute starts the program. The caller holds mu.
 func (p *process) execute() error {
-	log, err := os.OpenFile(p.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	defer log.Close()
 	cmd := exec.Command(p.program, p.args...)
-	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), p.env...), log, log
+	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), p.env...), &p.log, &p.log
 	if err := p.inside(cmd.Start); err != nil {
 		return err
 	}
@@ -86,7 +78,7 @@ func (p *process) supervise() {
 		if killed {
 			return
 		}
-		p.ended(fmt.Errorf("%w: %s", err, p.lastLines(1)))
+		p.ended(fmt.Errorf("%w: %s", err, p.log.LastLines(1)))
 		time.Sleep(restartPause)
 		p.mu.Lock()
 		if p.running != nil {
@@ -99,27 +91,20 @@ func (p *process) supervise() {
 }
 
 // kill ends the process with SIGKILL, and returns when it has ended.
-func (p *process) kill() {
-	p.mu.Lock()
-	cmd, stopped := p.running, p.stopped
-	p.running = nil
-	p.mu.Unlock()
-	if cmd != nil {
-		_ = cmd.Process.Kill() // it may have ended
-		waitfor.Receive(p.t, "the end of the process after SIGKILL", stopped)
-	}
-}
+func (p *process) kill() { p.end(syscall.SIGKILL) }
 
 // stop ends the process with SIGTERM, so that it can close its files.
-func (p *process) stop() {
+func (p *process) stop() { p.end(syscall.SIGTERM) }
+
+func (p *process) end(s syscall.Signal) {
 	p.mu.Lock()
 	cmd, stopped := p.running, p.stopped
 	p.running = nil
 	p.mu.Unlock()
 	if cmd != nil {
-		_ = cmd.Process.Signal(syscall.SIGTERM) // it may have ended
+		_ = cmd.Process.Signal(s)               // it may have ended
 		_ = cmd.Process.Signal(syscall.SIGCONT) // it may be paused
-		waitfor.Receive(p.t, "the end of the process after SIGTERM", stopped)
+		waitfor.Receive(p.t, "the end of the process after it was "+s.String(), stopped)
 	}
 }
 
@@ -130,14 +115,4 @@ func (p *process) signal(s syscall.Signal) {
 	if p.running != nil {
 		_ = p.running.Process.Signal(s) // it may have ended
 	}
-}
-
-// lastLines returns the end of the output.
-func (p *process) lastLines(n int) []byte {
-	text, err := os.ReadFile(p.log)
-	if err != nil {
-		return []byte(err.Error())
-	}
-	lines := slices.Collect(bytes.Lines(text))
-	return bytes.Join(lines[max(0, len(lines)-n):], nil)
 }

@@ -12,9 +12,7 @@ func TestJSONOutputOfClusterIsKept(t *testing.T) {
 	lease := "etcd://" + etcdtest.Start(t).Address
 	serve(t, "--lease", lease, "--broker-id", "1", "--init")
 	storetest.Await(t, "the first leader", func() bool {
-		p := start(t, nil, "cluster", "--lease", lease)
-		<-p.exited
-		return p.cmd.ProcessState.ExitCode() != 1
+		return start(t, nil, "cluster", "--lease", lease).exitCode() != 1
 	})
 	o := newOutputs(t)
 	o.run(stdout, 0, "cluster", "--lease", lease)

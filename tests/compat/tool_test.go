@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -37,8 +38,10 @@ var buildTool = sync.OnceValues(func() (string, error) {
 		return "", err
 	}
 	program := filepath.Join(workDir, "warmlog")
-	_, err = goCommand(sourceDir, "build", "-overlay", overlayFile, "-ldflags=-s", "-o", program, "./cmd/warmlog")
-	return program, err
+	if err := listFiles(sourceDir); err != nil {
+		return "", err
+	}
+	return program, testproc.BuildFrom(sourceDir, testproc.Tool, program, "-overlay", overlayFile)
 })
 
 // stream is an output of a process, and the name of the file that receives it.
@@ -51,10 +54,9 @@ const (
 
 // process is a run of the tool.
 type process struct {
-	t      *testing.T
-	cmd    *exec.Cmd
-	dir    string // has its streams and temporary files
-	exited chan struct{}
+	*testproc.Process
+	t   *testing.T
+	dir string // has its streams and temporary files
 }
 
 // start starts the tool, and kills it at the end of the test.
@@ -64,20 +66,14 @@ func start(t *testing.T, input io.Reader, args ...string) *process {
 	storetest.Must(t, err)
 	ctx, kill := context.WithTimeout(context.Background(), processTimeout)
 	t.Cleanup(kill)
-	p := &process{t: t, cmd: exec.CommandContext(ctx, program, args...), dir: t.TempDir(), exited: make(chan struct{})}
-	p.cmd.Env = append(os.Environ(), "TMPDIR="+p.dir)
-	p.cmd.Stdin = input
-	p.cmd.Stdout = p.create(stdout)
-	p.cmd.Stderr = p.create(stderr)
-	storetest.Must(t, p.cmd.Start())
-	go func() {
-		defer close(p.exited)
-		_ = p.cmd.Wait() // the exit code is in ProcessState
-	}()
-	t.Cleanup(func() {
-		kill()
-		<-p.exited
-	})
+	p := &process{t: t, dir: t.TempDir()}
+	cmd := exec.CommandContext(ctx, program, args...)
+	cmd.Env = append(os.Environ(), "TMPDIR="+p.dir)
+	cmd.Stdin = input
+	cmd.Stdout = p.create(stdout)
+	cmd.Stderr = p.create(stderr)
+	p.Process = testproc.Launch(t, cmd)
+	t.Cleanup(p.Kill)
 	return p
 }
 
@@ -96,14 +92,14 @@ func (p *process) lines(s stream) []string {
 
 // exitCode waits for the end of the process.
 func (p *process) exitCode() int {
-	<-p.exited
-	return p.cmd.ProcessState.ExitCode()
+	<-p.Exited
+	return p.Cmd.ProcessState.ExitCode()
 }
 
 // kill returns when the process has ended.
 func (p *process) kill() {
-	storetest.Must(p.t, p.cmd.Process.Kill())
-	<-p.exited
+	p.Signal(os.Kill)
+	<-p.Exited
 }
 
 // awaitOutput repeats a command until it prints a text.
@@ -111,7 +107,7 @@ func awaitOutput(t *testing.T, want string, args ...string) {
 	t.Helper()
 	waitfor.State(t, want+" in the output of warmlog "+args[0], func() (string, bool) {
 		p := start(t, nil, args...)
-		<-p.exited
+		<-p.Exited
 		out := strings.Join(p.lines(stdout), "")
 		return out + strings.Join(p.lines(stderr), ""), strings.Contains(out, want)
 	})
@@ -121,7 +117,7 @@ func awaitOutput(t *testing.T, want string, args ...string) {
 func (p *process) wait(code int) *process {
 	p.t.Helper()
 	if p.exitCode() != code {
-		p.t.Fatalf("warmlog %q: %v, want exit code %d\n%s", p.cmd.Args[1:], p.cmd.ProcessState, code, p.lines(stderr))
+		p.t.Fatalf("warmlog %q: %v, want exit code %d\n%s", p.Cmd.Args[1:], p.Cmd.ProcessState, code, p.lines(stderr))
 	}
 	return p
 }
@@ -130,10 +126,10 @@ func (p *process) wait(code int) *process {
 func (p *process) await(s stream, n int) []string {
 	p.t.Helper()
 	var results []string
-	storetest.Await(p.t, "the output of warmlog "+p.cmd.Args[1], func() bool {
+	storetest.Await(p.t, "the output of warmlog "+p.Cmd.Args[1], func() bool {
 		select {
-		case <-p.exited:
-			p.t.Fatalf("warmlog %q: %v\n%s", p.cmd.Args[1:], p.cmd.ProcessState, p.lines(stderr))
+		case <-p.Exited:
+			p.t.Fatalf("warmlog %q: %v\n%s", p.Cmd.Args[1:], p.Cmd.ProcessState, p.lines(stderr))
 		default:
 		}
 		results = slices.DeleteFunc(p.lines(s), isLog)

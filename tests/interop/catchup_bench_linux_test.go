@@ -100,7 +100,7 @@ func (c *comparison) ownBroker(names string, consume func() backlog.Result) back
 	c.createTopic(names, n.address)
 	c.warmUp(consume)
 	c.log.Evict(c)
-	return c.disk.Measure(c, n.running.Process.Pid, consume)
+	return c.disk.Measure(c, n.running.Cmd.Process.Pid, consume)
 }
 
 // createTopic creates the topic of the log at a broker, and waits for its route.

@@ -21,13 +21,13 @@ func TestFrozenSlaveLeavesTheRoutesAndReturns(t *testing.T) {
 			isListed := func() bool { return listed(t, names, slave.address) }
 			waitfor.Equal(t, "the slave is in the routes", true, isListed)
 
-			must(t, slave.running.Process.Signal(syscall.SIGSTOP))
+			slave.running.Signal(syscall.SIGSTOP)
 			frozen := time.Now()
 			waitfor.Equal(t, "the frozen slave is in the routes", false, isListed)
 			if took := time.Since(frozen); took > time.Minute { // name servers keep other brokers for two minutes
 				t.Errorf("the slave has left after %v", took)
 			}
-			must(t, slave.running.Process.Signal(syscall.SIGCONT))
+			slave.running.Signal(syscall.SIGCONT)
 			waitfor.Equal(t, "the thawed slave is in the routes", true, isListed)
 		})
 	}

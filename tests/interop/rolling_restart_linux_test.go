@@ -99,7 +99,7 @@ func (r *recipe) restartAll() {
 		i := max(0, slices.Index(left, r.master()))
 		n := left[i]
 		left = slices.Delete(left, i, i+1)
-		must(r, n.running.Process.Signal(syscall.SIGTERM))
+		n.running.Signal(syscall.SIGTERM)
 		n.stop()
 		n.start()
 		r.awaitWhole()

@@ -184,7 +184,7 @@ func (s *scaling) removeGroup() {
 		return left, isQuiet && len(left) == 0
 	})
 	for _, dir := range []string{"/tmp/warmlog-a1", "/tmp/warmlog-a0"} {
-		must(s, s.servers[dir].running.Process.Signal(syscall.SIGTERM))
+		s.servers[dir].running.Signal(syscall.SIGTERM)
 		s.servers[dir].stop()
 	}
 	s.checkAllIsRead(s.run("warmlog inspect"))

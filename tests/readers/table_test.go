@@ -7,6 +7,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 )
 
 // reader is a way to read, and the places that have it.
@@ -148,7 +149,7 @@ func (c cells) of(t *testing.T, s state) string {
 
 func TestEveryReaderInEveryState(t *testing.T) {
 	long.Slow(t)
-	tool := buildTool(t)
+	tool := testproc.Build(t, testproc.Tool)
 	storetest.Each(t, states, func(t *testing.T, s state) {
 		storetest.Each(t, map[string]bool{"nodes": false, "brokers": true}, func(t *testing.T, isBroker bool) {
 			w := newWorld(t, s, isBroker)

@@ -4,28 +4,12 @@ import (
 	"bytes"
 	"encoding/json"
 	"os/exec"
-	"path/filepath"
 	"strings"
-	"testing"
 
-	"github.com/warmlog/warmlog/internal/testing/fixtures"
 	"github.com/warmlog/warmlog/offline"
 )
 
 // The readers of the tool.
-
-func buildTool(t *testing.T) (path string) {
-	if _, err := exec.LookPath("go"); err != nil {
-		t.Skip("needs go in PATH")
-	}
-	path = filepath.Join(t.TempDir(), "warmlog")
-	build := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", path, "./cmd/warmlog")
-	build.Dir = fixtures.Checkout()
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v\n%s", err, out)
-	}
-	return path
-}
 
 // printed has the fields of all lines that the tool prints.
 type printed struct {

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 )
 
 var markdownCode = regexp.MustCompile("(?ms)^```(\\w*)\n(.*?)^```$")
@@ -45,10 +46,7 @@ func buildProgram(t *testing.T, source, program string) {
 	}
 	file := filepath.Join(t.TempDir(), "main.go")
 	storetest.Must(t, os.WriteFile(file, []byte(source), 0o644))
-	build := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", program, file)
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	storetest.Must(t, testproc.BuildFrom(".", file, program))
 }
 
 // codeBlock is a piece of fenced code.

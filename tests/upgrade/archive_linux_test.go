@@ -39,6 +39,6 @@ func TestNodeOfRelease05LeavesTheInSyncSetBeforeTheArchiveBegins(t *testing.T) {
 	}
 	hasLeft()
 	old.start(release05, lease)
-	waitfor.True(t, "the refusal", func() bool { return strings.Contains(old.output(), "upgrade the older node") })
+	waitfor.True(t, "the refusal", func() bool { return strings.Contains(old.log.String(), "upgrade the older node") })
 	hasLeft()
 }

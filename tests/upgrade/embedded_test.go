@@ -1,7 +1,6 @@
 package upgrade_test
 
 import (
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -55,12 +54,7 @@ func (r release) buildProgram(name string, files ...string) (path string, err er
 		}
 	}
 	path = filepath.Join(toolsDir, name+"-"+string(r))
-	build := exec.Command("go", "-C", source, "build", "-trimpath", "-buildvcs=false", "-ldflags=-s", "-o", path,
-		"./"+program)
-	if out, err := build.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("%q: %w: %s", build.Args, err, out)
-	}
-	return path, nil
+	return path, buildFrom(source, "./"+program, path)
 }
 
 func copyFile(to, from string) error {

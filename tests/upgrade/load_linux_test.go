@@ -140,7 +140,7 @@ func (l *load) awaitCopies(master *node) {
 	l.t.Helper()
 	end := master.client().logEnd()
 	for _, n := range l.nodes {
-		if n.cmd != nil {
+		if n.running != nil {
 			what := fmt.Sprintf("%s of %s follows %s", n.host, n.release, master.release)
 			waitfor.AtLeast(l.t, what, end, n.client().logEnd)
 		}

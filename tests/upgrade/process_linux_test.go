@@ -4,15 +4,14 @@ import (
 	"bytes"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -25,22 +24,20 @@ type node struct {
 	t     *testing.T
 	dir   string
 	host  string
-	flags []string // of each start
-	log   string   // file with the output of all runs
+	flags []string     // of each start
+	log   testproc.Log // the output of all runs
 
 	release release
-	cmd     *exec.Cmd // nil: it is stopped
-	exited  chan error
+	running *testproc.Process // nil: it is stopped
 }
 
 func newNode(t *testing.T, dir string) *node {
-	n := &node{t: t, dir: dir, log: filepath.Join(t.TempDir(), "log")}
+	n := &node{t: t, dir: dir}
 	n.host = fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(254), rand.IntN(256), 1+rand.IntN(254))
 	t.Cleanup(func() {
 		n.kill()
 		if t.Failed() {
-			lines := slices.Collect(strings.Lines(n.output()))
-			t.Logf("the last output of %s:\n%s", n.host, strings.Join(lines[max(0, len(lines)-40):], ""))
+			t.Logf("the last output of %s:\n%s", n.host, n.log.LastLines(40))
 		}
 	})
 	return n
@@ -51,32 +48,18 @@ func (n *node) ha() string      { return n.host + ":10912" }
 func (n *node) names() string   { return n.host + ":9876" }
 func (n *node) http() string    { return n.host + ":8080" }
 
-func (n *node) output() string {
-	text, _ := os.ReadFile(n.log) // it is missing before the first start
-	return string(text)
-}
-
 // start runs serve of a release, and waits until it serves clients. A node that runs is stopped first.
 func (n *node) start(r release, flags ...string) {
 	n.t.Helper()
 	n.stop()
-	log, err := os.OpenFile(n.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	storetest.Must(n.t, err)
-	defer log.Close()
-	before := len(n.output())
+	before := len(n.log.String())
 	args := []string{"serve", "--dir", n.dir, "--listen", n.address(), "--ha", n.ha(), "--name-service", n.names()}
 	cmd := exec.Command(r.tool(n.t), slices.Concat(args, n.flags, flags)...)
-	cmd.Stdout, cmd.Stderr = log, log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	storetest.Must(n.t, cmd.Start())
-	exited := make(chan error, 1)
-	go func() { exited <- cmd.Wait() }()
-	n.release, n.cmd, n.exited = r, cmd, exited
+	cmd.Stdout, cmd.Stderr = &n.log, &n.log
+	n.release, n.running = r, testproc.Launch(n.t, cmd)
 	waitfor.State(n.t, "the start of serve", func() (string, bool) {
-		out := n.output()[before:]
-		if len(exited) > 0 {
-			n.t.Fatalf("serve of %s has ended: %s", r, out)
-		}
+		n.running.WantRunning()
+		out := n.log.String()[before:]
 		return out, strings.Contains(out, " at "+n.address())
 	})
 }
@@ -90,12 +73,13 @@ func (n *node) stop() {
 func (n *node) kill() { _ = n.end(syscall.SIGKILL) } // the error is the signal
 
 func (n *node) end(signal syscall.Signal) error {
-	if n.cmd == nil {
+	if n.running == nil {
 		return nil
 	}
-	_ = n.cmd.Process.Signal(signal) // it may have ended
-	n.cmd = nil
-	return waitfor.Receive(n.t, "the end of serve", n.exited)
+	p := n.running
+	n.running = nil
+	_ = p.Cmd.Process.Signal(signal) // it may have ended
+	return p.Wait()
 }
 
 // wantSameLogs checks that stopped nodes have the same log.

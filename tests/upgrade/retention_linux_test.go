@@ -21,9 +21,9 @@ const retentionOff = "retention is off"
 func serveOnce(t *testing.T, n *node, flags ...string) (limits string, noticed bool) {
 	t.Helper()
 	n.stop()
-	before := len(n.output())
+	before := len(n.log.String())
 	n.start(today, append(flags, "--http", n.http())...)
-	log := n.output()[before:]
+	log := n.log.String()[before:]
 	_, limits, _ = strings.Cut(log, `msg="messages are `)
 	limits, _, _ = strings.Cut(limits, `"`)
 

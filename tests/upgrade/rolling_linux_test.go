@@ -46,7 +46,7 @@ func (l *load) shareProgress(master *node) {
 	l.progress++
 	master.client().commit(loadGroup, loadTopic, l.progress)
 	for _, n := range l.nodes {
-		if n.cmd != nil {
+		if n.running != nil {
 			n.client().awaitProgress(loadGroup, loadTopic, l.progress)
 		}
 	}
@@ -121,7 +121,7 @@ func upgradeElectingCluster(t *testing.T, old release) {
 	// settle waits until the running nodes are the in-sync set, as the tools of both releases read it.
 	settle := func() *node {
 		t.Helper()
-		running := slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return n.cmd == nil })
+		running := slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return n.running == nil })
 		l.advance()
 		for _, r := range []release{old, today} {
 			waitfor.State(t, "the in-sync set", func() (string, bool) {
@@ -196,7 +196,7 @@ func changeSecret(t *testing.T, ofMaster, ofSlave release) {
 	l.wantMaster(a)
 	l.finish()
 	for _, n := range l.nodes {
-		if log := n.output(); strings.Contains(log, "fault=refus") {
+		if log := n.log.String(); strings.Contains(log, "fault=refus") {
 			t.Errorf("%s has reported a refusal: %s", n.release, log)
 		}
 	}

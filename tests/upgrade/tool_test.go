@@ -12,6 +12,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 )
 
 // release is the commit of a release.
@@ -94,16 +95,17 @@ func (r release) build() (path string, err error) {
 			{"tar", "-x", "-f", path + ".tar", "-C", toolsDir},
 		}
 	}
-	// With -trimpath the build cache serves a release, although its directory is new.
-	steps = append(steps, []string{
-		"go", "-C", source, "build", "-trimpath", "-buildvcs=false", "-ldflags=-s", "-o", path, "./cmd/warmlog",
-	})
 	for _, step := range steps {
 		if out, err := exec.Command(step[0], step[1:]...).CombinedOutput(); err != nil {
 			return "", fmt.Errorf("%q: %w: %s", step, err, out)
 		}
 	}
-	return path, nil
+	return path, buildFrom(source, testproc.Tool, path)
+}
+
+// buildFrom builds with -trimpath, so that the build cache serves a release although its directory is new.
+func buildFrom(source, pkg, path string) error {
+	return testproc.BuildFrom(source, pkg, path, "-trimpath")
 }
 
 // try runs a command of a release's tool. Its error has the text of standard error.

@@ -27,12 +27,12 @@ func startWire1Pair(t *testing.T) (master, slave *node, l *load) {
 func wantBothVersions(t *testing.T, n *node) {
 	t.Helper()
 	waitfor.State(t, "an error with both versions", func() (string, bool) {
-		for line := range strings.Lines(n.output()) {
+		for line := range strings.Lines(n.log.String()) {
 			if strings.Contains(line, "version 1") && strings.Contains(line, "version 4") {
 				return line, strings.Contains(line, "--protocol rocketmq")
 			}
 		}
-		return n.output(), false
+		return n.log.String(), false
 	})
 }
 

@@ -3,13 +3,11 @@ package endtoend
 import (
 	"os"
 	"os/exec"
-	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/testing/fixtures"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 )
 
 // Contender is a kind of broker.
@@ -27,7 +25,7 @@ type Contender struct {
 }
 
 func warmlog(t testing.TB) Contender {
-	tool := build(t, "./cmd/warmlog")
+	tool := testproc.Build(t, testproc.Tool, withSymbols)
 	return Contender{Name: "warmlog", WarmUp: 2 * time.Second, Start: func(b *testing.B, c Conf) *os.Process {
 		// Its own name service would need a fixed port, and the clients do not use it.
 		return start(b, tool, "serve", "-c", c.Path, "--name-service=", "--until-eof")
@@ -35,41 +33,20 @@ func warmlog(t testing.TB) Contender {
 }
 
 func floor(t testing.TB) Contender {
-	program := build(t, "./internal/testing/endtoend/floor")
+	program := testproc.Build(t, "./internal/testing/endtoend/floor", withSymbols)
 	return Contender{Name: "floor", storesNothing: true, Start: func(b *testing.B, c Conf) *os.Process {
 		return start(b, program, c.address.String())
 	}}
 }
 
-// build builds a command of the checkout, with the symbols that a profiler needs.
-func build(t testing.TB, pkg string) (program string) {
-	t.Helper()
-	if _, err := exec.LookPath("go"); err != nil {
-		t.Skip("needs go in PATH")
-	}
-	program = filepath.Join(t.TempDir(), filepath.Base(pkg))
-	out, err := exec.Command("go", "-C", fixtures.Checkout(), "build", "-buildvcs=false", "-o", program, pkg).
-		CombinedOutput()
-	if err != nil {
-		t.Fatalf("go build %s: %v\n%s", pkg, err, out)
-	}
-	return program
-}
+// withSymbols is the flag of go build that keeps the symbols, which a profiler needs.
+const withSymbols = "-ldflags="
 
 // start runs a program until the test ends. Its input ends with this process, even if that is killed.
 func start(t testing.TB, program string, args ...string) *os.Process {
 	t.Helper()
 	cmd := exec.Command(program, args...)
-	var log strings.Builder
-	cmd.Stderr = &log
 	_, err := cmd.StdinPipe()
 	storetest.Must(t, err)
-	storetest.Must(t, cmd.Start())
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill() // fails if it has ended
-		if err := cmd.Wait(); t.Failed() {
-			t.Logf("%s: %v\n%s", cmd, err, &log)
-		}
-	})
-	return cmd.Process
+	return testproc.Start(t, cmd).Cmd.Process
 }

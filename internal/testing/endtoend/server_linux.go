@@ -2,11 +2,11 @@ package endtoend
 
 import (
 	"context"
-	"net"
 	"testing"
 	"time"
 
 	"github.com/warmlog/warmlog/internal/testing/backlog"
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -27,13 +27,7 @@ func startServer(b *testing.B, c Contender, r row) *server {
 	s := &server{name: c.Name, address: confs[0].address.String(), load: r.load, producers: newProducers()}
 	for _, conf := range confs {
 		s.processes = append(s.processes, c.Start(b, conf))
-		waitfor.Success(b, c.Name+" accepts connections", func() error {
-			conn, err := net.Dial("tcp", conf.address.String())
-			if err != nil {
-				return err
-			}
-			return conn.Close()
-		})
+		testproc.AwaitListener(b, conf.address.String())
 	}
 	b.Cleanup(func() { s.processes.resume(b) }) // a suspended process would not see the end of its input
 	remote := backlog.Dial(b, s.address, 0)

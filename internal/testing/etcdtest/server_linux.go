@@ -2,19 +2,18 @@
 package etcdtest
 
 import (
-	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -28,10 +27,8 @@ type Server struct {
 	peer    string // URL for the other members
 	initial string // names and URLs of all members
 	flags   []string
-	login   []string // flags of etcdctl
-	process *os.Process
-	exited  chan struct{}
-	log     *bytes.Buffer // complete once exited is closed
+	login   []string          // flags of etcdctl
+	process *testproc.Process // nil: it is stopped
 }
 
 // Start starts an etcd with one member and an empty disk, and ends it with the test. It skips the test if no etcd is
@@ -84,34 +81,13 @@ func (s *Server) launch() {
 		"--heartbeat-interval", "50", "--election-timeout", "500", "--bcrypt-cost", "4",
 		"--unsafe-no-fsync", // the data survives a kill, and a busy disk delays no answer
 	}, s.flags)...)
-	s.log = new(bytes.Buffer)
-	cmd.Stdout, cmd.Stderr = s.log, s.log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	started, exited := make(chan error), make(chan struct{})
-	go func() {
-		defer close(exited)
-		runtime.LockOSThread() // the kernel sends Pdeathsig when the thread exits that started the process
-		defer runtime.UnlockOSThread()
-		err := cmd.Start()
-		started <- err
-		if err == nil {
-			_ = cmd.Wait() // killed
-		}
-	}()
-	if err := <-started; err != nil {
-		s.t.Fatal(err)
-	}
-	s.process, s.exited = cmd.Process, exited
+	s.process = testproc.Launch(s.t, cmd)
 }
 
 func (s *Server) awaitHealth() {
 	s.t.Helper()
 	waitfor.True(s.t, "a healthy etcd", func() bool {
-		select {
-		case <-s.exited:
-			s.t.Fatalf("etcd exited: %s", s.log.Bytes())
-		default:
-		}
+		s.process.WantRunning()
 		return s.healthy()
 	})
 }
@@ -129,8 +105,7 @@ func (s *Server) healthy() bool {
 // Stop kills the server. Its data stays.
 func (s *Server) Stop() {
 	if s.process != nil {
-		_ = s.process.Kill()
-		waitfor.Receive(s.t, "the end of etcd", s.exited)
+		s.process.Kill()
 		s.process = nil
 	}
 }
@@ -146,15 +121,8 @@ func (s *Server) Wipe() {
 // Pause stops the process with SIGSTOP: it accepts connections and never answers.
 func (s *Server) Pause() {
 	s.t.Helper()
-	waitfor.Pause(s.t, s.process)
+	waitfor.Pause(s.t, s.process.Cmd.Process)
 }
 
 // Resume continues a paused process.
-func (s *Server) Resume() { s.signal(syscall.SIGCONT) }
-
-func (s *Server) signal(signal syscall.Signal) {
-	s.t.Helper()
-	if err := s.process.Signal(signal); err != nil {
-		s.t.Fatal(err)
-	}
-}
+func (s *Server) Resume() { s.process.Signal(syscall.SIGCONT) }

@@ -4,16 +4,13 @@ import (
 	"io"
 	"net/rpc"
 	"net/rpc/jsonrpc"
-	"os"
 	"os/exec"
-	"path/filepath"
-	"slices"
-	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/node"
 )
@@ -22,7 +19,7 @@ import (
 // errors keep only their text.
 type Process struct {
 	t      *testing.T
-	cmd    *exec.Cmd
+	child  *testproc.Process
 	client *rpc.Client
 	killed atomic.Bool
 	exited chan struct{}
@@ -32,48 +29,35 @@ type Process struct {
 // killed at the end of the test.
 func Start(t *testing.T, cmd *exec.Cmd, c Config) *Process {
 	t.Helper()
-	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
-	storetest.Must(t, err)
-	defer log.Close()
-	cmd.Stderr = log
 	requests, err := cmd.StdinPipe()
 	storetest.Must(t, err)
 	answers, err := cmd.StdoutPipe()
 	storetest.Must(t, err)
-	storetest.Must(t, cmd.Start())
-	p := &Process{t: t, cmd: cmd, exited: make(chan struct{})}
+	p := &Process{t: t, child: testproc.Launch(t, cmd), exited: make(chan struct{})}
 	p.client = jsonrpc.NewClient(struct {
 		io.Reader
 		io.WriteCloser
 	}{answers, requests})
 	go func() {
 		defer close(p.exited)
-		if err := cmd.Wait(); !p.killed.Load() {
-			t.Errorf("the node in %s has ended: %v", c.Dir, err)
+		<-p.child.Exited
+		if !p.killed.Load() {
+			t.Errorf("the node in %s has ended: %v", c.Dir, cmd.ProcessState)
 		}
 	}()
 	t.Cleanup(func() {
 		if p.Kill(); t.Failed() {
-			t.Logf("the end of the log of the node in %s:\n%s", c.Dir, lastLines(log.Name()))
+			t.Logf("the end of the log of the node in %s:\n%s", c.Dir, p.child.Log.LastLines(30))
 		}
 	})
 	storetest.Must(t, do(p, "Open", c))
 	return p
 }
 
-func lastLines(path string) string {
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return err.Error()
-	}
-	lines := slices.Collect(strings.Lines(string(text)))
-	return strings.Join(lines[max(0, len(lines)-30):], "")
-}
-
 // Kill sends SIGKILL, and waits for the end of the process.
 func (p *Process) Kill() {
 	p.killed.Store(true)
-	_ = p.cmd.Process.Kill() // it may have ended
+	p.child.Kill()
 	<-p.exited
 }
 
@@ -85,10 +69,10 @@ func (p *Process) Close() {
 }
 
 // Suspend stops the process until [Process.Resume]. Its kernel still accepts connections and bytes.
-func (p *Process) Suspend() { storetest.Must(p.t, p.cmd.Process.Signal(syscall.SIGSTOP)) }
+func (p *Process) Suspend() { p.child.Signal(syscall.SIGSTOP) }
 
 // Resume continues a suspended process.
-func (p *Process) Resume() { storetest.Must(p.t, p.cmd.Process.Signal(syscall.SIGCONT)) }
+func (p *Process) Resume() { p.child.Signal(syscall.SIGCONT) }
 
 // call calls a method of [Service]. The test fails if that does not return.
 func call[Result, Argument any](p *Process, method string, a Argument) (r Result, err error) {

@@ -6,7 +6,6 @@
 package s3test
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"net"
@@ -14,7 +13,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -25,6 +23,7 @@ import (
 	"github.com/warmlog/warmlog/archive"
 	"github.com/warmlog/warmlog/archive/s3"
 	"github.com/warmlog/warmlog/internal/testing/testport"
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -59,14 +58,7 @@ func Start(t testing.TB) *Server {
 		t.Skip("needs weed in PATH: conda-forge's package is seaweedfs")
 	}
 	cmd, address := command(t)
-	var log bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &log, &log
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Logf("the end of the log of weed:\n%s", log.Bytes()[max(log.Len()-4000, 0):])
-		}
-	})
-	exited := launch(t, cmd)
+	weed := testproc.Start(t, cmd)
 	admin, err := minio.New(address, &minio.Options{
 		Creds: credentials.NewStaticV4(adminKey, secretKey, ""), Region: region, MaxRetries: 1,
 		Transport: &http.Transport{DisableKeepAlives: true},
@@ -75,11 +67,7 @@ func Start(t testing.TB) *Server {
 	ctx, cancel := context.WithTimeout(t.Context(), waitfor.Limit)
 	defer cancel()
 	upload := func() error {
-		select {
-		case <-exited:
-			t.Fatal("weed has exited")
-		default:
-		}
+		weed.WantRunning()
 		_ = admin.MakeBucket(ctx, "probe", minio.MakeBucketOptions{}) // an earlier attempt may have created it
 		_, err := admin.PutObject(ctx, "probe", "probe", strings.NewReader("x"), 1, minio.PutObjectOptions{})
 		return err
@@ -118,25 +106,6 @@ func freePort(t testing.TB) string {
 	_, port, err := net.SplitHostPort(testport.Address(t))
 	must(t, err)
 	return port
-}
-
-// launch starts a process that ends with the test. The channel is closed when it has exited.
-func launch(t testing.TB, cmd *exec.Cmd) <-chan struct{} {
-	cmd.SysProcAttr = endWithParent()
-	started, exited := make(chan error), make(chan struct{})
-	go func() {
-		defer close(exited)
-		runtime.LockOSThread() // for the kernel, the parent is this thread
-		defer runtime.UnlockOSThread()
-		started <- cmd.Start()
-		_ = cmd.Wait() // killed, or not started
-	}()
-	must(t, <-started)
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill() // it may have exited
-		<-exited
-	})
-	return exited
 }
 
 // NewBucket creates an empty bucket, and returns its options with credentials. Their String is its URL.

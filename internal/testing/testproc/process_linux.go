@@ -1,6 +1,6 @@
-package s3test
+package testproc
 
 import "syscall"
 
-// endWithParent kills a server whose test has panicked or timed out.
+// endWithParent kills a process whose test has panicked or timed out.
 func endWithParent() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }
