@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
@@ -29,10 +30,8 @@ func secured(t testing.TB, o broker.Options) broker.Options {
 }
 
 func login(t testing.TB, b *broker.Broker, name, password string) client {
-	conn, err := remoting.Dial(t.Context(), b.Address(), remoting.Options{Credentials: remoting.Credentials{AccessKey: name, SecretKey: password}})
-	must(t, err)
-	t.Cleanup(func() { conn.Close() })
-	return client{t, conn}
+	o := remoting.Options{Credentials: remoting.Credentials{AccessKey: name, SecretKey: password}}
+	return client{t, brokertest.DialWith(t, b.Address(), o)}
 }
 
 // addUser creates a user with entries like "Allow Pub Topic:T", and connects it. Its password is "secret".
@@ -85,11 +84,12 @@ func TestNoDetourToForbiddenMessages(t *testing.T) {
 	c := addUser(t, b, "shop", "Allow All Topic:*", "Deny All Topic:Wages", "Allow Sub Group:shop", "Allow All Cluster:*")
 	for topic, code := range map[string]int32{"Orders": remoting.Success, "Wages": remoting.NoPermission} {
 		for _, level := range []string{"0", "18"} {
-			id, _ := admin.send(topic, 0, "x", "DELAY", level, "REAL_TOPIC", "Orders").Fields.Get("msgId")
-			wantCode(t, c.ask(remoting.ViewMessageByID, "", "topic", "Orders", "offset", offsetOf(t, id)), code)
+			sent := admin.send(topic, 0, "x", "DELAY", level, "REAL_TOPIC", "Orders")
+			wantCode(t, c.ask(remoting.ViewMessageByID, "", "topic", "Orders", "offset", offsetOf(t, sent)), code)
+			id := brokertest.Field(sent, "msgId")
 			// An allowed request fails later, because the consumer is not online.
 			wantCode(t, c.ask(remoting.ConsumeMessageDirectly, "", "consumerGroup", "shop", "clientId", "C", "msgId", id), max(code, remoting.SystemError))
-			wantCode(t, c.ask(remoting.ConsumerSendBack, "", "group", "shop", "originTopic", "Orders", "delayLevel", 1, "offset", offsetOf(t, id)), code)
+			wantCode(t, c.do(brokertest.SendBack("shop", offsetOf(t, sent), 1, "originTopic", "Orders")), code)
 		}
 		wantCode(t, c.pull("shop", topic, 0, 0, 0), code)
 		c.popWant(code, remoting.PopMessage, "consumerGroup", "shop", "topic", topic)
@@ -187,10 +187,10 @@ func TestBrokersSignTheirRequests(t *testing.T) {
 	slave := open(t, secured(t, broker.Options{ID: 1, Protocol: replication.RocketMQ, NameServers: []string{service}, Master: replication.At("")}))
 	there := login(t, slave, "root", "secret")
 	there.pull("billing", "TBW102", 0, 0, 0) // creates the group
-	wantCode(t, there.ask(remoting.UpdateConsumerOffset, "", "consumerGroup", "billing", "topic", "TBW102", "queueId", 0, "commitOffset", 0), remoting.Success)
+	wantCode(t, there.do(brokertest.Commit("billing", "TBW102", 0, 0)), remoting.Success)
 	for range 5 { // the query has a time limit
 		master := begin(t, secured(t, broker.Options{NameServers: []string{service}}))
-		a := login(t, master, "root", "secret").ask(remoting.QueryConsumerOffset, "", "consumerGroup", "billing", "topic", "TBW102", "queueId", 0)
+		a := login(t, master, "root", "secret").do(brokertest.Committed("billing", "TBW102", 0))
 		must(t, master.Close())
 		if a.Code == remoting.Success {
 			return

@@ -6,6 +6,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -22,7 +23,7 @@ func (c client) age() { c.succeeds(c.send("Filler", 0, strings.Repeat("x", 20_00
 func (c client) start(group string, queue int) int64 {
 	c.t.Helper()
 	c.consumer(group, "Orders")
-	a := c.ask(remoting.QueryConsumerOffset, "", "consumerGroup", group, "topic", "Orders", "queueId", queue)
+	a := c.do(brokertest.Committed(group, "Orders", queue))
 	if a.Code == remoting.QueryNotFound {
 		return -1
 	}

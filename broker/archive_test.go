@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/buckettest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -53,8 +54,8 @@ func TestBothBrokersAnswerForTheArchive(t *testing.T) {
 		if !strings.Contains(stats, `"maxOffset":6,"minOffset":0`) {
 			t.Errorf("%s: the statistics are %s", role, stats)
 		}
-		wantCode(t, c.ask(remoting.ViewMessageByID, "", "offset", p.oldOffset(t)), remoting.Success)
-		wantCode(t, c.ask(remoting.ViewMessageByID, "", "offset", p.oldOffset(t)+1), remoting.SystemError)
+		wantCode(t, c.ask(remoting.ViewMessageByID, "", "offset", offsetOf(t, p.old)), remoting.Success)
+		wantCode(t, c.ask(remoting.ViewMessageByID, "", "offset", offsetOf(t, p.old)+1), remoting.SystemError)
 	}
 	for want, fields := range map[int64][]any{2: {"timestamp", p.third}, 3: {"timestamp", -1, "offset", 3}} {
 		wantCode(t, p.ask(remoting.ResetOffset, append(fields, "group", "billing")...), remoting.Success)
@@ -66,7 +67,7 @@ func TestBothBrokersAnswerForTheArchive(t *testing.T) {
 	if r := p.atMaster.trim("Orders", `"queue":0,"below":2`); r.Trimmed() != 2 || r.Failure != "" {
 		t.Errorf("a trim: %+v", r)
 	}
-	wantCode(t, p.ask(remoting.ViewMessageByID, "offset", p.oldOffset(t)), remoting.SystemError)
+	wantCode(t, p.ask(remoting.ViewMessageByID, "offset", offsetOf(t, p.old)), remoting.SystemError)
 }
 
 func TestBrokerSkipsNothingWhileTheBucketIsDown(t *testing.T) {
@@ -82,7 +83,7 @@ func TestBrokerSkipsNothingWhileTheBucketIsDown(t *testing.T) {
 		remoting.GetEarliestStoreTime:    nil,
 		remoting.ResetOffset:             {"group", "billing", "timestamp", p.third},
 		remoting.QueryConsumerOffset:     {"consumerGroup", "new"},
-		remoting.ViewMessageByID:         {"offset", p.oldOffset(t)},
+		remoting.ViewMessageByID:         {"offset", offsetOf(t, p.old)},
 	} {
 		requests.Go(func() {
 			if a := p.ask(code, fields...); a.Code != remoting.SystemError || !strings.Contains(a.Remark, "archive") {
@@ -92,10 +93,8 @@ func TestBrokerSkipsNothingWhileTheBucketIsDown(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second) // as RocketMQ's Go client
 	defer cancel()
-	conn, err := remoting.Dial(t.Context(), p.master.Address(), remoting.Options{})
-	must(t, err)
-	defer conn.Close()
-	back := command(remoting.ConsumerSendBack, "group", "G", "offset", p.oldOffset(t), "delayLevel", 1)
+	conn := brokertest.Dial(t, p.master.Address())
+	back := brokertest.SendBack("G", offsetOf(t, p.old), 1)
 	if a, err := conn.Call(ctx, back); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("a returned message gets the answer %+v, %v", a, err)
 	}
@@ -129,8 +128,8 @@ func TestUserGetsAnOlderMessageByItsOffset(t *testing.T) {
 		master := open(t, o)
 		g.lead(master)
 		admin, user := login(t, master, "root", "secret"), addUser(t, master, "shop", "Allow All Topic:Orders")
-		allowed, _ := admin.send("Orders", 0, "old").Fields.Get("msgId")
-		forbidden, _ := admin.send("Wages", 0, "old").Fields.Get("msgId")
+		allowed := admin.send("Orders", 0, "old")
+		forbidden := admin.send("Wages", 0, "old")
 		if admin.overfill(); archives {
 			waitfor.Call(t, "the upload", master.Store().FlushArchive)
 		} else {
@@ -140,8 +139,8 @@ func TestUserGetsAnOlderMessageByItsOffset(t *testing.T) {
 		if must(t, err); master.Store().Stats().Min == 0 {
 			t.Fatal("the master has its whole log")
 		}
-		view := func(c client, id string) *remoting.Command {
-			return c.ask(remoting.ViewMessageByID, "", "offset", offsetOf(t, id))
+		view := func(c client, sent *remoting.Command) *remoting.Command {
+			return c.ask(remoting.ViewMessageByID, "", "offset", offsetOf(t, sent))
 		}
 		admin.awaitCode("the source", remoting.Success, func() *remoting.Command { return view(admin, allowed) })
 		wantCode(t, view(user, allowed), remoting.Success)

@@ -1,22 +1,17 @@
 package broker_test
 
 import (
-	"encoding/binary"
 	"fmt"
 	"slices"
 	"testing"
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 )
 
 // batchMember encodes a message of a batch, without a body.
-func batchMember(props ...string) string {
-	text, head := properties(props...), make([]byte, 22)
-	binary.BigEndian.PutUint32(head, uint32(len(head)+len(text)))
-	binary.BigEndian.PutUint16(head[20:], uint16(len(text)))
-	return string(head) + text
-}
+func batchMember(props ...string) string { return brokertest.BatchMember("", 0, props...) }
 
 func TestMessagesOfBatchKeepTheirOwnProperties(t *testing.T) {
 	b := open(t, broker.Options{})
@@ -36,8 +31,7 @@ func TestMessagesOfBatchKeepTheirOwnProperties(t *testing.T) {
 		},
 		"DeadLetters": {batchMember("DELAY", "-1", "TRAN_MSG", "false"), nil, []string{"/"}},
 	} {
-		wantCode(t, c.ask(remoting.SendBatchMessage, row.body, "b", topic, "c", "TBW102",
-			"e", 0, "f", 0, "g", 1, "h", 0, "i", properties(row.common...)), remoting.Success)
+		wantCode(t, c.do(brokertest.SendBatch(topic, 0, row.body, "i", properties(row.common...))), remoting.Success)
 		var got []string
 		for v, err := range b.Store().Messages(t.Context(), topic, 0, 0) {
 			must(t, err)

@@ -3,15 +3,15 @@ package broker_test
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"fmt"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -69,23 +69,19 @@ func connect(t testing.TB, b *broker.Broker) client { return connectTo(t, b.Addr
 
 func connectTo(t testing.TB, address string) client {
 	t.Helper()
-	conn, err := remoting.Dial(context.Background(), address, remoting.Options{})
-	must(t, err)
-	t.Cleanup(func() { conn.Close() })
-	return client{t, conn}
+	return client{t, brokertest.Dial(t, address)}
 }
 
 // ask sends a request. fields alternates between names and values.
 func (c client) ask(code int32, body string, fields ...any) *remoting.Command {
 	c.t.Helper()
-	cmd := command(code, fields...)
-	cmd.Body = []byte(body)
-	var a *remoting.Command
-	waitfor.Call(c.t, fmt.Sprint("the answer to request ", code), func(ctx context.Context) (err error) {
-		a, err = c.conn.Call(ctx, cmd)
-		return err
-	})
-	return a
+	return c.do(brokertest.Request(code, body, fields...))
+}
+
+// do returns the answer to a request, whatever its code is.
+func (c client) do(request *remoting.Command) *remoting.Command {
+	c.t.Helper()
+	return brokertest.Ask(c.t, c.conn, request)
 }
 
 func (c client) runtimeInfo() string { return string(c.ask(remoting.GetBrokerRuntimeInfo, "").Body) }
@@ -120,55 +116,45 @@ func (c client) awaitCommitted(group string, offset int64) {
 }
 
 func command(code int32, fields ...any) *remoting.Command {
-	cmd := &remoting.Command{Code: code, Version: remoting.Version}
-	for i := 0; i < len(fields); i += 2 {
-		cmd.Fields.Set(fields[i].(string), fmt.Sprint(fields[i+1]))
-	}
-	return cmd
+	return brokertest.Request(code, "", fields...)
+}
+
+// withCode turns a request into another one that has the same fields.
+func withCode(code int32, request *remoting.Command) *remoting.Command {
+	request.Code = code
+	return request
 }
 
 func (c client) send(topic string, queue int, body string, props ...string) *remoting.Command {
 	c.t.Helper()
-	return c.ask(remoting.SendMessageV2, body, "a", "producers", "b", topic, "c", "TBW102", "d", 4, "e", queue, "f", 0, "g", 1700000000000, "h", 0, "i", properties(props...), "j", 0, "k", "false")
+	return c.do(brokertest.Send(topic, queue, body, "g", 1700000000000, "i", properties(props...)))
 }
 
-func properties(pairs ...string) string {
-	var text strings.Builder
-	for i := 0; i < len(pairs); i += 2 {
-		text.WriteString(pairs[i] + "\x01" + pairs[i+1] + "\x02")
-	}
-	return text.String()
-}
+var (
+	properties = brokertest.Properties
+	field      = brokertest.Number
+	offsetOf   = brokertest.OffsetOf
+)
 
 // pull pulls messages. wait is the longest time of the long poll, in ms.
 func (c client) pull(group, topic string, queue int, offset int64, wait int, fields ...any) *remoting.Command {
 	c.t.Helper()
-	return c.ask(remoting.PullMessage, "", append(pullFields(group, topic, queue, offset, wait), fields...)...)
+	return c.do(brokertest.LongPoll(group, topic, queue, offset, time.Duration(wait)*time.Millisecond, fields...))
 }
 
-func pullFields(group, topic string, queue int, offset int64, wait int) []any {
-	return []any{"consumerGroup", group, "topic", topic, "queueId", queue, "queueOffset", offset, "maxMsgNums", 32,
-		"sysFlag", 2 | 4, "commitOffset", 0, "suspendTimeoutMillis", wait, "subscription", "*", "subVersion", 0}
-}
-
-func field(t testing.TB, c *remoting.Command, name string) int64 {
-	t.Helper()
-	v, _ := c.Fields.Get(name)
-	n, err := strconv.ParseInt(v, 10, 64)
-	if err != nil {
-		t.Errorf("field %s is %q of %+v", name, v, c)
-	}
-	return n
+// view returns the message that a send has stored.
+func (c client) view(sent *remoting.Command) message.View {
+	c.t.Helper()
+	v, err := message.Decode(c.ask(remoting.ViewMessageByID, "", "offset", offsetOf(c.t, sent)).Body)
+	must(c.t, err)
+	return v
 }
 
 // bodies returns the bodies of the records in an answer.
 func bodies(t testing.TB, b []byte) (all []string) {
 	t.Helper()
-	for len(b) > 0 {
-		v, err := message.Decode(b)
-		must(t, err)
+	for _, v := range brokertest.Records(t, b) {
 		all = append(all, string(v.Body()))
-		b = b[v.Size():]
 	}
 	return all
 }
@@ -181,10 +167,9 @@ func TestSendAndPull(t *testing.T) {
 		if a.Code != remoting.Success || field(t, a, "queueOffset") != int64(i) || field(t, a, "queueId") != 1 {
 			t.Fatalf("%+v", a)
 		}
-		id, _ := a.Fields.Get("msgId")
-		v, err := message.Decode(c.ask(remoting.ViewMessageByID, "", "offset", offsetOf(t, id)).Body)
-		if err != nil || string(v.Body()) != fmt.Sprint("order ", i) {
-			t.Errorf("message %s: %s %v", id, v.Body(), err)
+		v := c.view(a)
+		if string(v.Body()) != fmt.Sprint("order ", i) {
+			t.Errorf("message %d: %s", i, v.Body())
 		}
 		if v.Property("MSG_REGION") == nil { // Java consumers do not trace messages without it
 			t.Error("the message has no region")
@@ -195,8 +180,7 @@ func TestSendAndPull(t *testing.T) {
 	if got := bodies(t, a.Body); a.Code != remoting.Success || fmt.Sprint(got) != "[order 0 order 1 order 2]" || field(t, a, "nextBeginOffset") != 3 || field(t, a, "maxOffset") != 3 {
 		t.Errorf("%v %+v", got, a)
 	}
-	a = c.ask(remoting.PullMessage, "", "consumerGroup", "billing", "topic", "Orders", "queueId", 1, "queueOffset", 0, "maxMsgNums", 32,
-		"sysFlag", 4, "commitOffset", 0, "suspendTimeoutMillis", 0, "subscription", "open || other", "subVersion", 0)
+	a = c.do(brokertest.Pull("billing", "Orders", 1, 0, "subscription", "open || other"))
 	if got := bodies(t, a.Body); fmt.Sprint(got) != "[order 1]" {
 		t.Errorf("by tag: %v %+v", got, a)
 	}
@@ -225,13 +209,6 @@ func TestSendAndPull(t *testing.T) {
 	}
 }
 
-// offsetOf returns the physical offset of a message id.
-func offsetOf(t testing.TB, id string) int64 {
-	n, err := strconv.ParseInt(id[len(id)-16:], 16, 64)
-	must(t, err)
-	return n
-}
-
 // A pull at the end of a queue is answered when a message arrives that matches its filter.
 func TestLongPoll(t *testing.T) {
 	b := open(t, broker.Options{})
@@ -243,11 +220,8 @@ func TestLongPoll(t *testing.T) {
 		var a *remoting.Command
 		// If the first read finds only other messages, the broker answers at once, and the client pulls again.
 		for offset := "1"; a == nil || a.Code == remoting.PullRetryImmediately; offset, _ = a.Fields.Get("nextBeginOffset") {
-			cmd := &remoting.Command{Code: remoting.PullMessage}
-			for name, value := range map[string]string{"consumerGroup": "billing", "topic": "Orders", "queueId": "0", "queueOffset": offset, "maxMsgNums": "32",
-				"sysFlag": "6", "commitOffset": "0", "suspendTimeoutMillis": "20000", "subscription": "paid", "subVersion": "0"} {
-				cmd.Fields.Set(name, value)
-			}
+			cmd := brokertest.LongPoll("billing", "Orders", 0, 0, 20*time.Second,
+				"queueOffset", offset, "subscription", "paid")
 			if a, _ = c.conn.Call(context.Background(), cmd); a == nil { // reported below
 				break
 			}
@@ -286,7 +260,8 @@ func TestManyLongPolls(t *testing.T) {
 	for range pulls {
 		calls.Go(func() {
 			for err := error(nil); err == nil; { // a poll can time out before the last one has begun
-				_, err = c.conn.Call(context.Background(), command(remoting.PullMessage, pullFields("billing", "Orders", 0, 1, 20000)...))
+				poll := brokertest.LongPoll("billing", "Orders", 0, 1, 20*time.Second)
+				_, err = c.conn.Call(context.Background(), poll)
 			}
 		})
 	}
@@ -339,22 +314,17 @@ func TestLongPollEndsAfterChanges(t *testing.T) {
 func TestBatch(t *testing.T) {
 	b := open(t, broker.Options{})
 	c := connect(t, b)
-	var body []byte
+	var body string
 	for i := range 4 {
-		text, props := fmt.Sprint("member ", i), properties("TAGS", "t", "UNIQ_KEY", fmt.Sprint("key", i))
-		one := binary.BigEndian.AppendUint32(nil, uint32(22+len(text)+len(props)))
-		one = append(one, make([]byte, 8)...)
-		one = binary.BigEndian.AppendUint32(one, uint32(i)) // flag
-		one = append(binary.BigEndian.AppendUint32(one, uint32(len(text))), text...)
-		body = append(binary.BigEndian.AppendUint16(append(body, one...), uint16(len(props))), props...)
+		body += brokertest.BatchMember(fmt.Sprint("member ", i), i, "TAGS", "t", "UNIQ_KEY", fmt.Sprint("key", i))
 	}
-	fields := []any{"a", "p", "b", "Batches", "c", "TBW102", "d", 4, "e", 0, "f", 0, "g", 1, "h", 0, "i", "", "m", "true"}
-	a := c.ask(remoting.SendBatchMessage, string(body), fields...)
+	a := c.do(brokertest.SendBatch("Batches", 0, body, "m", true))
 	if id, _ := a.Fields.Get("msgId"); a.Code != remoting.Success || strings.Count(id, ",") != 3 {
 		t.Errorf("%+v", a)
 	}
 	for n := range len(body) {
-		if a := c.ask(remoting.SendBatchMessage, string(body[:n]), fields...); a.Code == remoting.Success && n%len(body) != 0 && n%(len(body)/4) != 0 {
+		a := c.do(brokertest.SendBatch("Batches", 0, body[:n], "m", true))
+		if a.Code == remoting.Success && n%len(body) != 0 && n%(len(body)/4) != 0 {
 			t.Errorf("the first %d bytes of a batch: %+v", n, a)
 		}
 	}
@@ -370,14 +340,15 @@ func TestRetriedMessagesAreDelayed(t *testing.T) {
 	t.Parallel() // mostly waits
 	b := open(t, broker.Options{})
 	c := connect(t, b)
-	id, _ := c.send("Orders", 0, "hard").Fields.Get("msgId")
-	if a := c.ask(remoting.ConsumerSendBack, "", "group", "billing", "offset", offsetOf(t, id), "delayLevel", 1); a.Code != remoting.Success {
+	sent := c.send("Orders", 0, "hard")
+	id, offset := brokertest.Field(sent, "msgId"), offsetOf(t, sent)
+	if a := c.do(brokertest.SendBack("billing", offset, 1)); a.Code != remoting.Success {
 		t.Fatalf("%+v", a)
 	}
-	if a := c.ask(remoting.ConsumerSendBack, "", "group", "billing", "offset", offsetOf(t, id), "delayLevel", -1); a.Code != remoting.Success {
+	if a := c.do(brokertest.SendBack("billing", offset, -1)); a.Code != remoting.Success {
 		t.Fatalf("%+v", a)
 	}
-	if a := c.ask(remoting.ConsumerSendBack, "", "group", "billing", "offset", offsetOf(t, id), "delayLevel", -1, "originMsgId", "another"); a.Code != remoting.SystemError {
+	if a := c.do(brokertest.SendBack("billing", offset, -1, "originMsgId", "another")); a.Code != remoting.SystemError {
 		t.Errorf("wrong id of the message: %+v", a)
 	}
 	must(t, b.Store().Dispatch(context.Background()))

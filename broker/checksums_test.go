@@ -26,10 +26,10 @@ var corruptReads = map[string]func(c client, offset int64) *remoting.Command{
 
 // sendAged sends a message, and returns its physical offset when it no longer counts as just written.
 func sendAged(t *testing.T, b *broker.Broker, c client) int64 {
-	id, _ := c.send("Orders", 0, "pay 100", "KEYS", "bill").Fields.Get("msgId")
+	sent := c.send("Orders", 0, "pay 100", "KEYS", "bill")
 	c.pull("G", "Orders", 1, 0, 0) // creates the group
 	storetest.AwaitAged(t, b.Store())
-	return offsetOf(t, id)
+	return offsetOf(t, sent)
 }
 
 func flipBody(t *testing.T, b *broker.Broker, offset int64) {

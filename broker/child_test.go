@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker"
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -41,13 +42,8 @@ func killable(t testing.TB, o broker.Options) (address, ha string, kill func()) 
 	must(t, err)
 	defer r.Close()
 	cmd.ExtraFiles = []*os.File{w}
-	must(t, cmd.Start())
+	kill = testproc.Start(t, cmd).Kill
 	w.Close()
-	kill = func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-	}
-	t.Cleanup(kill)
 	var line string
 	waitfor.Return(t, "the addresses of the child", func() { line, err = bufio.NewReader(r).ReadString('\n') })
 	must(t, err)

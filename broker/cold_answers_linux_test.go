@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -42,7 +43,7 @@ func TestManyColdPullsKeepTheirConnection(t *testing.T) {
 	defer conn.Close()
 	var requests []byte
 	for range pulls {
-		requests = remoting.Append(requests, command(remoting.PullMessage, pullFields("billing", "Orders", 0, 0, 0)...))
+		requests = remoting.Append(requests, brokertest.LongPoll("billing", "Orders", 0, 0, 0))
 	}
 	_, err = conn.Write(requests)
 	must(t, err)
@@ -69,7 +70,7 @@ func TestColdPullsOfLargeMessagesKeepTheirConnection(t *testing.T) {
 	b.Store().Observe(&reads)
 	connect(t, b).awaitMessage("billing", 3)
 	storetest.Evict(t, f)
-	pull := command(remoting.PullMessage, pullFields("billing", "Orders", 0, 0, 0)...)
+	pull := brokertest.LongPoll("billing", "Orders", 0, 0, 0)
 	burstUntil(t, b, 60, func(int) *remoting.Command { return pull }, func() bool { return reads.Load() > 60 })
 }
 

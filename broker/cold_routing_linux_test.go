@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -38,8 +39,7 @@ func TestColdReadsGoToSlave(t *testing.T) {
 	there := connect(t, slave)
 	there.awaitMessage("billing", 0) // it has the topic
 	sent := func() int64 {
-		a := c.ask(remoting.PullMessage, "", "consumerGroup", "billing", "topic", "Orders", "queueId", 0, "queueOffset", 0, "maxMsgNums", 1,
-			"sysFlag", 4, "commitOffset", 0, "suspendTimeoutMillis", 0, "subscription", "*", "subVersion", 0)
+		a := c.do(brokertest.Pull("billing", "Orders", 0, 0, "maxMsgNums", 1))
 		if a.Code != remoting.Success {
 			t.Fatalf("%+v", a)
 		}

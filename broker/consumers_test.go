@@ -9,6 +9,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
@@ -72,7 +73,8 @@ func TestStartOffsetOfNewGroup(t *testing.T) {
 	c.consumer("billing", "Orders")
 	begins := func(when, group, topic string, want int32) {
 		t.Helper()
-		if a := c.ask(remoting.QueryConsumerOffset, "", "consumerGroup", group, "topic", topic, "queueId", 0); a.Code != want || a.Code == remoting.Success && field(t, a, "offset") != 0 {
+		a := c.do(brokertest.Committed(group, topic, 0))
+		if a.Code != want || a.Code == remoting.Success && field(t, a, "offset") != 0 {
 			t.Errorf("%s: %s gets %+v", when, group, a)
 		}
 	}
@@ -102,7 +104,7 @@ func TestStartOffsetOfNewGroup(t *testing.T) {
 func TestAllGroups(t *testing.T) {
 	b := open(t, broker.Options{})
 	c := connect(t, b)
-	c.ask(remoting.UpdateAndCreateTopic, "", "topic", "Orders", "readQueueNums", 1, "writeQueueNums", 1, "perm", 6)
+	c.do(brokertest.CreateTopic("Orders", 1))
 	c.consumer("billing", "Orders")
 	c.send("Orders", 0, "one")
 	must(t, b.Store().Dispatch(t.Context()))

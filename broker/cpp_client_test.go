@@ -7,7 +7,6 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
-	"io"
 	"maps"
 	"net"
 	"slices"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -59,13 +59,8 @@ func (c cppClient) call(code int32, body string, fields ...any) *remoting.Comman
 // read reads a frame. The client knows only JSON headers.
 func (c cppClient) read() *remoting.Command {
 	c.t.Helper()
-	var size uint32
-	must(c.t, binary.Read(c.conn, binary.BigEndian, &size))
-	frame := make([]byte, size)
-	_, err := io.ReadFull(c.conn, frame)
+	a, err := brokertest.ReadFrame(c.conn)
 	must(c.t, err)
-	a := new(remoting.Command)
-	must(c.t, remoting.Decode(frame, a))
 	if a.Encoding != remoting.JSON {
 		c.t.Errorf("%+v has a binary header", a)
 	}
@@ -88,9 +83,8 @@ func TestRequestsOfCppClient(t *testing.T) {
 	send(batchMember("TAGS", "paid")+batchMember("TAGS", "open"), "1") // releases up to 2.2.0
 	send(batchMember("TAGS", "paid")+batchMember("TAGS", "open"), "true")
 	half := send("half", "0", "TAGS", "paid", "TRAN_MSG", "true", "PGROUP", "shop", "UNIQ_KEY", "H")
-	id, _ := half.Fields.Get("msgId")
 	c.call(remoting.EndTransaction, "", "msgId", "H", "transactionId", "", "producerGroup", "shop",
-		"tranStateTableOffset", "0", "commitLogOffset", fmt.Sprint(offsetOf(t, id)),
+		"tranStateTableOffset", "0", "commitLogOffset", fmt.Sprint(offsetOf(t, half)),
 		"commitOrRollback", fmt.Sprint(message.SysFlagCommit), "fromTransactionCheck", "0")
 
 	c.call(remoting.HeartBeat, `{"clientID":"cpp","consumerDataSet":[{"consumeFromWhere":4,"consumeType":1,`+

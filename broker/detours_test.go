@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/pagecache"
@@ -165,8 +166,7 @@ func TestBatchFitsIntoTheFrameOfItsBroker(t *testing.T) {
 func TestConsumerBeyondQueueOfSlaveReturns(t *testing.T) {
 	t.Parallel()
 	b := newBacklog(t)
-	wantCode(t, b.atMaster.ask(remoting.UpdateAndCreateTopic, "", "topic", "Orders", "defaultTopic", "TBW102",
-		"readQueueNums", 5, "writeQueueNums", 5, "perm", 6), remoting.Success)
+	wantCode(t, b.atMaster.do(brokertest.CreateTopic("Orders", 5, "defaultTopic", "TBW102")), remoting.Success)
 	atSlave := connect(t, b.addSlave(b.options(t.TempDir(), 1)))
 	wantReturned(t, atSlave, "queueId", 4)
 	b.awaitSuggestion(0)

@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/etcdtest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -78,7 +79,7 @@ func startProducers(t testing.TB, b *broker.Broker) *producers {
 	for range 4 {
 		p.done.Go(func() {
 			for !p.stopped.Load() {
-				send := command(remoting.SendMessageV2, sendFields()...)
+				send := brokertest.Send("Orders", 0, "")
 				send.Body = fmt.Append(nil, p.sent.Add(1))
 				if a, err := c.conn.Call(t.Context(), send); err != nil || a.Code != remoting.Success {
 					t.Errorf("message %s: %+v, %v", send.Body, a, err)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -43,17 +44,15 @@ func (c client) sendAndRetry(body string, props ...string) (retry *remoting.Comm
 
 func (c client) sendBatch(queue int, members string, props ...string) *remoting.Command {
 	c.t.Helper()
-	return c.ask(remoting.SendBatchMessage, members, "b", "Orders", "c", "TBW102", "e", queue, "f", 0, "g", 1, "h", 0,
-		"i", properties(props...))
+	return c.do(brokertest.SendBatch("Orders", queue, members, "i", properties(props...)))
 }
 
 // halfOf returns the fields with which a producer ends the transaction of an answer.
 func halfOf(t testing.TB, a *remoting.Command) []any {
-	id, _ := a.Fields.Get("msgId")
 	key, _ := a.Fields.Get("transactionId")
 	return []any{
 		"producerGroup", "shop", "tranStateTableOffset", field(t, a, "queueOffset"),
-		"commitLogOffset", offsetOf(t, id), "transactionId", key,
+		"commitLogOffset", offsetOf(t, a), "transactionId", key,
 	}
 }
 
@@ -218,12 +217,11 @@ func TestRetriesOfConsumersAreNoDuplicates(t *testing.T) {
 	b := open(t, o)
 	c := connect(t, b)
 	sent := c.sendAndRetry("a")
-	id, _ := sent.Fields.Get("msgId")
 	// If a send-back fails, clients send to the retry topic. The Go client does not count the attempts then.
 	fallBack := func() *remoting.Command { return c.send("%RETRY%G", 0, "a", "UNIQ_KEY", "a", "DELAY", "3") }
 	for range 2 {
 		c.succeeds(c.sendBack(sent), fallBack())
-		c.succeeds(c.ask(remoting.ConsumerSendBack, "", "group", "G", "offset", offsetOf(t, id), "delayLevel", -1))
+		c.succeeds(c.do(brokertest.SendBack("G", offsetOf(t, sent), -1)))
 	}
 	hours.Add(1)
 	b.Scheduler().Wake()
@@ -258,9 +256,7 @@ func TestMessageThatWasReadCanBeSentAgain(t *testing.T) {
 	hours := hourClock(&o)
 	b := open(t, o)
 	c := connect(t, b)
-	id, _ := c.sendAndRetry("a").Fields.Get("msgId")
-	v, err := message.Decode(c.ask(remoting.ViewMessageByID, "", "offset", offsetOf(t, id)).Body)
-	must(t, err)
+	v := c.view(c.sendAndRetry("a"))
 	read := strings.FieldsFunc(string(v.Properties()), func(r rune) bool { return r == 1 || r == 2 })
 	c.succeeds(c.send("Orders", 0, "a", read...), c.send("Orders", 0, "a", read...))
 	c.succeeds(c.sendBatch(0, batchMember(read...)))

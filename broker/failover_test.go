@@ -11,21 +11,14 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/testing/testport"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // names starts a name server, and returns its address, too.
 func names(t testing.TB) (string, *nameservice.Server) {
-	l := testport.Listen(t)
 	s := nameservice.NewServer(remoting.Options{})
-	done := make(chan struct{})
-	go func() { defer close(done); _ = s.Serve(l) }() // returns when the server is closed
-	t.Cleanup(func() {
-		s.Close()
-		waitfor.Receive(t, "the end of the name server", done)
-	})
-	return l.Addr().String(), s
+	return brokertest.Serve(t, s), s
 }
 
 // group is a master with its slaves.

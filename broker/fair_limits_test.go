@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
@@ -33,8 +34,7 @@ var tableFillers = map[string]func(c client, n int) *remoting.Command{
 		return c.ask(remoting.GetGroupConfig, "", "group", fmt.Sprint("g", n))
 	},
 	"progress": func(c client, n int) *remoting.Command {
-		return c.ask(remoting.UpdateConsumerOffset, "",
-			"topic", "Wide", "consumerGroup", fmt.Sprint("g", n/900), "queueId", n, "commitOffset", 0)
+		return c.do(brokertest.Commit(fmt.Sprint("g", n/900), "Wide", n, 0))
 	},
 	"timers": func(c client, _ int) *remoting.Command {
 		return c.send("Wide", 0, "x", "TIMER_DELAY_SEC", "3600")
@@ -43,7 +43,7 @@ var tableFillers = map[string]func(c client, n int) *remoting.Command{
 }
 
 func (c client) sendToNewTopic(n, queues int) *remoting.Command {
-	return c.ask(remoting.SendMessageV2, "x", sendFields("b", fmt.Sprint("T", n), "d", queues)...)
+	return c.do(brokertest.Send(fmt.Sprint("T", n), 0, "x", "d", queues))
 }
 
 // limitFigures returns the figures of a limit in the broker's status.
@@ -77,11 +77,10 @@ func smallTables(t *testing.T, o broker.Options) *broker.Broker {
 	b := open(t, o)
 	waitfor.Call(t, "a ready master", b.Node().Ready)
 	admin := login(t, b, "root", "secret")
-	wantCode(t, admin.ask(remoting.UpdateAndCreateTopic, "",
-		"topic", "Wide", "readQueueNums", 1000, "writeQueueNums", 1, "perm", 6), remoting.Success)
+	wantCode(t, admin.do(brokertest.CreateTopic("Wide", 1000, "writeQueueNums", 1)), remoting.Success)
 	admin.ask(remoting.GetGroupConfig, "", "group", "g0")
 	admin.ask(remoting.GetGroupConfig, "", "group", "g1")
-	admin.ask(remoting.QueryConsumerOffset, "", "consumerGroup", "g0", "topic", "Wide", "queueId", 0) // waits
+	admin.do(brokertest.Committed("g0", "Wide", 0)) // waits
 	return b
 }
 

@@ -12,13 +12,14 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/progress"
 )
 
 // commit commits the progress of a group.
 func (c client) commit(group, topic string, queue int, offset int64) {
 	c.t.Helper()
-	if a := c.ask(remoting.UpdateConsumerOffset, "", "consumerGroup", group, "topic", topic, "queueId", queue, "commitOffset", offset); a.Code != remoting.Success {
+	if a := c.do(brokertest.Commit(group, topic, queue, offset)); a.Code != remoting.Success {
 		c.t.Errorf("commit of %d: %+v", offset, a)
 	}
 }
@@ -26,7 +27,7 @@ func (c client) commit(group, topic string, queue int, offset int64) {
 // committed returns the progress of a group, or -1 if it has none.
 func (c client) committed(group, topic string, queue int) int64 {
 	c.t.Helper()
-	a := c.ask(remoting.QueryConsumerOffset, "", "consumerGroup", group, "topic", topic, "queueId", queue, "setZeroIfNotFound", false)
+	a := c.do(brokertest.Committed(group, topic, queue, "setZeroIfNotFound", false))
 	if a.Code == remoting.SystemBusy { // the master takes seconds to start
 		return c.committed(group, topic, queue)
 	}
@@ -70,16 +71,16 @@ func TestCloseUnderLoad(t *testing.T) {
 	}
 	for _, offset := range []int64{0, 1} { // with an immediate answer, and a long poll
 		run(func() *remoting.Command {
-			return command(remoting.PullMessage, pullFields("billing", "Orders", 0, offset, 20000)...)
+			return brokertest.LongPoll("billing", "Orders", 0, offset, 20*time.Second)
 		})
 	}
 	run(func() *remoting.Command {
-		return command(remoting.SendMessageV2, "a", "p", "b", "Orders", "c", "TBW102", "d", 4, "e", 0, "f", 0, "g", 1, "h", 0)
+		return brokertest.Send("Orders", 0, "")
 	})
 	run(func() *remoting.Command { return command(remoting.GetTopicStatsInfo, "topic", "Orders") })
 	held := connect(t, b)
 	group.Go(func() {
-		_, _ = held.conn.Call(context.Background(), command(remoting.PullMessage, pullFields("billing", "Empty", 0, 0, 20000)...))
+		_, _ = held.conn.Call(context.Background(), brokertest.LongPoll("billing", "Empty", 0, 0, 20*time.Second))
 	})
 	first.send("Empty", 1, "x")
 	must(t, b.Close())
@@ -94,7 +95,7 @@ func TestRestart(t *testing.T) {
 	c.consumer("billing", "Orders")
 	c.send("Orders", 0, "one")
 	c.send("Orders", 0, "later", "DELAY", "1")
-	c.ask(remoting.UpdateAndCreateTopic, "", "topic", "Made", "defaultTopic", "TBW102", "readQueueNums", 3, "writeQueueNums", 2, "perm", 6, "order", true)
+	c.do(brokertest.CreateTopic("Made", 3, "defaultTopic", "TBW102", "writeQueueNums", 2, "order", true))
 	c.ask(remoting.UpdateAndCreateGroup, `{"groupName":"slow","whichBrokerWhenConsumeSlowly":7,"retryMaxTimes":3,"unheardOf":{"a":1}}`)
 	c.commit("billing", "Orders", 0, 1)
 	must(t, b.Store().Dispatch(context.Background())) // creates the queue
@@ -161,7 +162,7 @@ func TestRecreatedTopicStartsEmpty(t *testing.T) {
 	if a := c.ask(remoting.DeleteTopicInBroker, "", "topic", "Orders"); a.Code != remoting.Success {
 		t.Fatalf("%+v", a)
 	}
-	if a := c.ask(remoting.UpdateConsumerOffset, "", "consumerGroup", "billing", "topic", "Orders", "queueId", 0, "commitOffset", 20); a.Code != remoting.TopicNotExist {
+	if a := c.do(brokertest.Commit("billing", "Orders", 0, 20)); a.Code != remoting.TopicNotExist {
 		t.Errorf("progress in a deleted topic: %+v", a)
 	}
 	for i := range 3 {

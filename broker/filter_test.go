@@ -8,27 +8,26 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // askAsGo sends a request with the language of RocketMQ's Go client.
-func (c client) askAsGo(code int32, body string, fields ...any) *remoting.Command {
-	cmd := command(code, fields...)
-	cmd.Language, cmd.Body = remoting.Go, []byte(body)
-	a, err := c.conn.Call(c.t.Context(), cmd)
-	must(c.t, err)
-	return a
+func (c client) askAsGo(request *remoting.Command) *remoting.Command {
+	request.Language = remoting.Go
+	return c.do(request)
 }
 
 func (c client) subscribeSQL(condition string, version int) {
-	c.askAsGo(remoting.HeartBeat, fmt.Sprintf(`{"clientID":"C","consumerDataSet":[{"groupName":"G","subscriptionDataSet":[
-		{"topic":"T","expressionType":"SQL92","subString":%q,"subVersion":%d}]}]}`, condition, version))
+	c.askAsGo(brokertest.Request(remoting.HeartBeat, fmt.Sprintf(`{"clientID":"C","consumerDataSet":[{"groupName":"G",
+		"subscriptionDataSet":[{"topic":"T","expressionType":"SQL92","subString":%q,"subVersion":%d}]}]}`,
+		condition, version)))
 }
 
 // pullAsGo pulls with the type TAG, as the Go client always does. An empty subscription is the group's.
 func (c client) pullAsGo(subscription string) string {
-	a := c.askAsGo(remoting.PullMessage, "", append(pullFields("G", "T", 0, 0, 0),
-		"sysFlag", 4*min(len(subscription), 1), "subscription", subscription, "expressionType", "TAG")...)
+	a := c.askAsGo(brokertest.Pull("G", "T", 0, 0,
+		"sysFlag", 4*min(len(subscription), 1), "subscription", subscription, "expressionType", "TAG"))
 	return fmt.Sprint(a.Code, bodies(c.t, a.Body))
 }
 
@@ -92,9 +91,9 @@ func TestFiltersCountAsMemoryOfTheirRequests(t *testing.T) {
 	connect(t, b).send("T", 0, "x")
 	large := strings.Repeat("a=", 8000) + "a"
 	for _, code := range []int32{remoting.PullMessage, remoting.PopMessage} {
-		cmd := command(code, append(pullFields("G", "T", 0, 0, 0), "expressionType", "SQL92", "subscription", large,
-			"expType", "SQL92", "exp", large, "invisibleTime", 1000, "pollTime", 0, "bornTime", time.Now().UnixMilli())...)
-		if a, err := connect(t, b).conn.Call(t.Context(), cmd); err == nil {
+		cmd := brokertest.LongPoll("G", "T", 0, 0, 0, "expressionType", "SQL92", "subscription", large,
+			"expType", "SQL92", "exp", large, "invisibleTime", 1000, "pollTime", 0, "bornTime", time.Now().UnixMilli())
+		if a, err := connect(t, b).conn.Call(t.Context(), withCode(code, cmd)); err == nil {
 			t.Errorf("request %d: the connection stays open, and gets %d %s", code, a.Code, a.Remark)
 		}
 	}

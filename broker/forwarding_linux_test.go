@@ -1,14 +1,13 @@
 package broker_test
 
 import (
-	"encoding/binary"
 	"fmt"
-	"io"
 	"net"
 	"testing"
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -21,13 +20,8 @@ func askFrom(t testing.TB, ip string, b *broker.Broker, request *remoting.Comman
 	defer conn.Close()
 	_, err = conn.Write(remoting.Append(nil, request))
 	must(t, err)
-	var size uint32
-	must(t, binary.Read(conn, binary.BigEndian, &size))
-	frame := make([]byte, size)
-	_, err = io.ReadFull(conn, frame)
+	answer, err := brokertest.ReadFrame(conn)
 	must(t, err)
-	answer := new(remoting.Command)
-	must(t, remoting.Decode(frame, answer))
 	return answer
 }
 
@@ -44,17 +38,16 @@ func TestForwardedWritesHaveThePermissionsOfTheClientsAddress(t *testing.T) {
 			return string(login(t, former, "root", "secret").ask(remoting.GetACL, "", "subject", "User:"+user).Body)
 		})
 	}
-	askFromFar := func(user string, code int32, fields ...any) *remoting.Command {
-		request := command(code, fields...)
+	askFromFar := func(user string, request *remoting.Command) *remoting.Command {
 		request.Sign(remoting.Credentials{AccessKey: user, SecretKey: "secret"})
 		return askFrom(t, "127.0.0.2", former, request)
 	}
-	wantCode(t, askFromFar("far", remoting.SendMessageV2, sendFields()...), remoting.Success)
-	wantCode(t, askFromFar("near", remoting.SendMessageV2, sendFields()...), remoting.NoPermission)
+	wantCode(t, askFromFar("far", brokertest.Send("Orders", 0, "")), remoting.Success)
+	wantCode(t, askFromFar("near", brokertest.Send("Orders", 0, "")), remoting.NoPermission)
 
 	// Only the master checks the topic of a half message.
 	commit := append(admin.half("half"), "commitOrRollback", 8)
-	wantCode(t, askFromFar("near", remoting.EndTransaction, commit...), remoting.NoPermission)
-	wantCode(t, askFromFar("far", remoting.EndTransaction, commit...), remoting.Success)
+	wantCode(t, askFromFar("near", command(remoting.EndTransaction, commit...)), remoting.NoPermission)
+	wantCode(t, askFromFar("far", command(remoting.EndTransaction, commit...)), remoting.Success)
 	wantStored(t, master, "Orders", "", "half")
 }

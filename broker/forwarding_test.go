@@ -2,7 +2,6 @@ package broker_test
 
 import (
 	"context"
-	"encoding/binary"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
@@ -34,11 +34,6 @@ func promotedPair(t testing.TB, change func(broker.Options) broker.Options) (for
 	return former, master
 }
 
-// sendFields are the fields of a send to Orders/0.
-func sendFields(more ...any) []any {
-	return append([]any{"a", "shop", "b", "Orders", "c", "TBW102", "d", 4, "e", 0, "f", 0, "g", 1, "h", 0}, more...)
-}
-
 func TestFormerMasterForwardsAllKindsOfWrites(t *testing.T) {
 	t.Parallel()
 	former, master := promotedPair(t, func(o broker.Options) broker.Options {
@@ -49,24 +44,20 @@ func TestFormerMasterForwardsAllKindsOfWrites(t *testing.T) {
 	single := c.send("Orders", 0, "single")
 	wantCode(t, single, remoting.Success)
 	id, _ := single.Fields.Get("msgId")
-	if id != message.ID(netip.MustParseAddrPort(master.Address()), offsetOf(t, id)) {
+	if id != message.ID(netip.MustParseAddrPort(master.Address()), offsetOf(t, single)) {
 		t.Errorf("the id %s does not name the master", id)
 	}
 	wantCode(t, c.ask(remoting.SendMessage, "long names",
 		"topic", "Orders", "queueId", 0, "sysFlag", 0, "bornTimestamp", 1, "flag", 0), remoting.Success)
-	member := binary.BigEndian.AppendUint32(nil, uint32(22+len("batch")))
-	member = binary.BigEndian.AppendUint32(append(member, make([]byte, 12)...), uint32(len("batch")))
-	wantCode(t, c.ask(remoting.SendBatchMessage, strings.Repeat(string(member)+"batch\x00\x00", 2), sendFields()...),
-		remoting.Success)
-	oneWay := command(remoting.SendMessageV2, sendFields()...)
-	oneWay.Body = []byte("one-way")
+	member := brokertest.BatchMember("batch", 0)
+	wantCode(t, c.do(brokertest.SendBatch("Orders", 0, member+member)), remoting.Success)
+	oneWay := brokertest.Send("Orders", 0, "one-way")
 	must(t, c.conn.SendOneWay(oneWay))
 	wantCode(t, c.send("Orders", 0, "delayed", "DELAY", "1"), remoting.Success)
 	wantCode(t, c.recall("Orders", c.send("Orders", 0, "recalled", "TIMER_DELAY_SEC", "3600")), remoting.Success)
 	wantCode(t, c.endHalf(c.half("committed"), message.SysFlagCommit), remoting.Success)
 	wantCode(t, c.send("Orders", 99, "refused"), remoting.InvalidParameter)
-	wantCode(t, c.ask(remoting.ConsumerSendBack, "", "group", "billing", "offset", offsetOf(t, id), "delayLevel", -1),
-		remoting.Success)
+	wantCode(t, c.do(brokertest.SendBack("billing", offsetOf(t, single), -1)), remoting.Success)
 
 	connect(t, master).awaitMessage("billing", 6)
 	wantStored(t, master, "Orders", "batch", "batch", "committed", "delayed", "long names", "one-way", "single")
@@ -152,8 +143,8 @@ func TestCloseAnswersTheWritesInFlight(t *testing.T) {
 	pushed := make(chan remoting.Ticket, 1)
 	shopProducer(t, b, func(r *remoting.Request) { pushed <- r.Ticket() })
 	c := connect(t, b)
-	fields := sendFields("i", properties("REPLY_TO_CLIENT", "ann"))
-	reply, err := c.conn.Start(command(remoting.SendReplyMessageV2, fields...))
+	request := brokertest.Send("Orders", 0, "", "i", properties("REPLY_TO_CLIENT", "ann"))
+	reply, err := c.conn.Start(withCode(remoting.SendReplyMessageV2, request))
 	must(t, err)
 	push := waitfor.Receive(t, "the reply at the producer", pushed)
 

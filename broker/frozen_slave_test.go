@@ -1,8 +1,6 @@
 package broker_test
 
 import (
-	"encoding/binary"
-	"io"
 	"net"
 	"slices"
 	"sync"
@@ -13,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -79,10 +78,9 @@ func asRelease49(t *testing.T, service string, requested func(*remoting.Command)
 // copyFrames passes each frame through edit until a connection ends, and then closes to.
 func copyFrames(to, from net.Conn, edit func(*remoting.Command)) {
 	defer to.Close()
-	var size uint32
-	for binary.Read(from, binary.BigEndian, &size) == nil {
-		frame, c := make([]byte, size), new(remoting.Command)
-		if _, err := io.ReadFull(from, frame); err != nil || remoting.Decode(frame, c) != nil {
+	for {
+		c, err := brokertest.ReadFrame(from)
+		if err != nil {
 			return
 		}
 		edit(c)

@@ -42,9 +42,8 @@ func TestWaitingWorkDrainsAFullDisk(t *testing.T) {
 					wantCode(t, a, remoting.ServiceNotAvailable)
 					break
 				}
-				id, _ := a.Fields.Get("msgId")
 				halves = append(halves, []any{"producerGroup", "shop", "msgId", key,
-					"tranStateTableOffset", field(t, a, "queueOffset"), "commitLogOffset", offsetOf(t, id)})
+					"tranStateTableOffset", field(t, a, "queueOffset"), "commitLogOffset", offsetOf(t, a)})
 			}
 			if len(halves) < 1000 {
 				t.Errorf("only %d messages are accepted", len(halves))

@@ -7,6 +7,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 )
 
 const smallTable = 16 << 10
@@ -59,9 +60,7 @@ func TestRequestsAreRefusedIfTheirGroupOrTopicDoesNotFit(t *testing.T) {
 			if !strings.Contains(string(members.Body), "ann") {
 				t.Errorf("the other group of the heartbeat has the members %s", members.Body)
 			}
-			id, _ := sent.Fields.Get("msgId")
-			wantFullTable(t, "send-back",
-				c.ask(remoting.ConsumerSendBack, "", "group", late, "offset", offsetOf(t, id), "delayLevel", 1))
+			wantFullTable(t, "send-back", c.do(brokertest.SendBack(late, offsetOf(t, sent), 1)))
 			wantFullTable(t, "retry", c.send("%RETRY%"+late, 0, "x"))
 			c.succeeds(c.ask(remoting.HeartBeat, heartbeatOf("ann", "Orders", "not valid", "billing")))
 		})
@@ -76,16 +75,14 @@ func TestRequestsAreRefusedIfTheirProgressDoesNotFit(t *testing.T) {
 	c.consumer("billing", "Orders")
 	c.committed("billing", "Orders", 0) // waits until the master accepts commits
 	fillTable(t, func(queue int) *remoting.Command {
-		return c.ask(remoting.UpdateConsumerOffset, "", "consumerGroup", "billing", "topic", "Orders",
-			"queueId", queue, "commitOffset", 0)
+		return c.do(brokertest.Commit("billing", "Orders", queue, 0))
 	})
 	pullAndCommit := func(queue int) *remoting.Command {
-		return c.ask(remoting.PullMessage, "", "consumerGroup", "billing", "topic", "Orders", "queueId", queue,
-			"queueOffset", 0, "maxMsgNums", 1, "sysFlag", 1|4, "commitOffset", 0, "subscription", "*")
+		return c.do(brokertest.Pull("billing", "Orders", queue, 0, "maxMsgNums", 1, "sysFlag", 1|4))
 	}
 	wantFullTable(t, "pull", pullAndCommit(499))
 	wantFullTable(t, "first query of a consumer",
-		c.ask(remoting.QueryConsumerOffset, "", "consumerGroup", "billing", "topic", "Orders", "queueId", 499))
+		c.do(brokertest.Committed("billing", "Orders", 499)))
 	wantFullTable(t, "reset",
 		c.ask(remoting.ResetOffset, "", "topic", "Orders", "group", "billing", "timestamp", 0, "queueId", 499))
 	wantCode(t, pullAndCommit(0), remoting.PullNotFound) // this queue has progress

@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -40,30 +41,17 @@ func burstUntil(t *testing.T, b *broker.Broker, count int, request func(i int) *
 	go func() { _, _ = conn.Write(requests) }() // after an error the reads fail, too
 	waitfor.True(t, "unread answers", func() bool { return reads() || b.ClosedAsFull() > 0 })
 	for i := range count {
-		if a, err := readAnswer(conn); err != nil || a.Code != remoting.Success {
+		if a, err := brokertest.ReadFrame(conn); err != nil || a.Code != remoting.Success {
 			t.Errorf("answer %d: code %d, %s, %v", i, a.Code, a.Remark, err)
 			return
 		}
 	}
 }
 
-func readAnswer(conn net.Conn) (*remoting.Command, error) {
-	a, size := new(remoting.Command), uint32(0)
-	if err := binary.Read(conn, binary.BigEndian, &size); err != nil {
-		return a, err
-	}
-	frame := make([]byte, size)
-	if _, err := io.ReadFull(conn, frame); err != nil {
-		return a, err
-	}
-	return a, remoting.Decode(frame, a)
-}
-
 // sendBacklog sends large messages with the key k to Orders/0, and returns the physical offset of the last one.
 func (c client) sendBacklog() (offset int64) {
 	for range 4 {
-		id, _ := c.send("Orders", 0, strings.Repeat("x", 400<<10), "KEYS", "k").Fields.Get("msgId")
-		offset = offsetOf(c.t, id)
+		offset = offsetOf(c.t, c.send("Orders", 0, strings.Repeat("x", 400<<10), "KEYS", "k"))
 	}
 	return offset
 }
@@ -130,7 +118,7 @@ func TestForwardedPopsKeepTheirConnection(t *testing.T) {
 func TestLargeSendsKeepTheirConnection(t *testing.T) {
 	t.Parallel()
 	former, _ := promotedPair(t, withTightMemory)
-	send := command(remoting.SendMessageV2, sendFields()...)
+	send := brokertest.Send("Orders", 0, "")
 	send.Body = make([]byte, 400<<10)
 	burstUntil(t, former, 100, func(int) *remoting.Command { return send }, func() bool { return true })
 }
@@ -147,8 +135,7 @@ func TestAnswersShrinkToTheLimitOfAFrame(t *testing.T) {
 	}
 	c.succeeds(c.ask(remoting.QueryMessage, "",
 		"topic", "Orders", "key", "k", "maxNum", 4, "beginTimestamp", 0, "endTimestamp", int64(1)<<60))
-	wantCode(t, c.ask(remoting.SendBatchMessage, strings.Repeat(batchMember(), 2500), sendFields()...),
-		remoting.MessageIllegal)
+	wantCode(t, c.do(brokertest.SendBatch("Orders", 0, strings.Repeat(batchMember(), 2500))), remoting.MessageIllegal)
 }
 
 func TestLongHeadersAreForwarded(t *testing.T) {
@@ -158,7 +145,7 @@ func TestLongHeadersAreForwarded(t *testing.T) {
 		o.Store.SegmentSize = 4 << 20
 		return o
 	})
-	a := connect(t, former).ask(remoting.SendBatchMessage, strings.Repeat(batchMember(), messages), sendFields()...)
+	a := connect(t, former).do(brokertest.SendBatch("Orders", 0, strings.Repeat(batchMember(), messages)))
 	if ids, _ := a.Fields.Get("msgId"); strings.Count(ids, ",") != messages-1 {
 		t.Errorf("code %d: %s", a.Code, a.Remark)
 	}
@@ -171,7 +158,7 @@ func TestLongHeadersAreForwarded(t *testing.T) {
 		must(t, binary.Write(conn, binary.BigEndian, []uint32{uint32(4 + len(header)), uint32(len(header))}))
 		_, err := io.WriteString(conn, header)
 		must(t, err)
-		a, err := readAnswer(conn)
+		a, err := brokertest.ReadFrame(conn)
 		must(t, err)
 		return a
 	}

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -18,8 +19,7 @@ func TestStoppingMasterDeliversItsLastLockAndCommit(t *testing.T) {
 	c.consumer("billing", "Orders")
 	c.sendNumbers(0, 3)
 	commit := func(offset int64) {
-		wantCode(t, c.ask(remoting.UpdateConsumerOffset, "",
-			"consumerGroup", "billing", "topic", "Orders", "queueId", 0, "commitOffset", offset), remoting.Success)
+		wantCode(t, c.do(brokertest.Commit("billing", "Orders", 0, offset)), remoting.Success)
 	}
 	follows(t, slave, master)
 	commit(1)

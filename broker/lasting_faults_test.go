@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -63,14 +64,14 @@ func TestForwardingThatKeepsFailingShowsInHealth(t *testing.T) {
 	follows(t, former, master)
 	c := connect(t, former)
 	waitfor.True(t, "a fault", func() bool {
-		c.ask(remoting.SendMessageV2, "order", sendFields()...)
+		c.do(brokertest.Send("Orders", 0, "order"))
 		return len(former.Faults()) > 0
 	})
 	wantFaultInHealth(t, former, "not-forwarding", nowhere)
 
 	must(t, former.Promote(t.Context(), false))
 	c.awaitCode("a send", remoting.Success, func() *remoting.Command {
-		return c.ask(remoting.SendMessageV2, "order", sendFields()...)
+		return c.do(brokertest.Send("Orders", 0, "order"))
 	})
 	if faults := former.Faults(); len(faults) > 0 {
 		t.Errorf("the faults %v", faults)

@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -73,8 +74,7 @@ func TestPromotedLateSlaveContinuesLikeItsMaster(t *testing.T) {
 			handles := c.pop("committed level timer", "maxMsgNums", 3)
 			c.ack(handles...)
 			c.consumer("billing", "Orders")
-			wantCode(t, c.ask(remoting.UpdateConsumerOffset, "",
-				"consumerGroup", "billing", "topic", "Orders", "queueId", 0, "commitOffset", 3), remoting.Success)
+			wantCode(t, c.do(brokertest.Commit("billing", "Orders", 0, 3)), remoting.Success)
 			c.send("Renewed", 0, "old")
 			c.send("Renewed", 0, "old")
 			must(t, master.Store().DeleteTopic(t.Context(), "Renewed"))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
@@ -37,7 +38,7 @@ func TestLimitsBelowTheLargestMessageAreReported(t *testing.T) {
 // One commit adds all queues of its topic to the statistics, so the limits of the tables do not limit the answer.
 func TestStatisticsEndAtTheLimitOfAFrame(t *testing.T) {
 	c := connect(t, open(t, broker.Options{Remoting: remoting.Options{MaxFrame: 16 << 10}}))
-	wantCode(t, c.ask(remoting.UpdateAndCreateTopic, "", "topic", "Orders", "readQueueNums", 1000, "writeQueueNums", 1, "perm", 6), remoting.Success)
+	wantCode(t, c.do(brokertest.CreateTopic("Orders", 1000, "writeQueueNums", 1)), remoting.Success)
 	c.consumer("G", "Orders")
 	c.committed("G", "Orders", 0) // waits until the master accepts commits
 	c.commit("G", "Orders", 0, 0)

@@ -7,9 +7,11 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/routing"
 )
@@ -51,7 +53,7 @@ func checkRevokedPolls(t *testing.T, master, entry, waitsAt *broker.Broker, code
 			group := fmt.Sprint("user", i, "-", code)
 			poll := popCommand(code, "consumerGroup", group, "queueId", 0, "pollTime", 60_000)
 			if code == remoting.PullMessage || code == remoting.LitePullMessage {
-				poll = command(code, pullFields(group, "Orders", 0, 0, 20_000)...)
+				poll = withCode(code, brokertest.LongPoll(group, "Orders", 0, 0, 20*time.Second))
 			}
 			call, err := user.conn.Start(poll)
 			must(t, err)
@@ -130,7 +132,7 @@ func TestRequestsThatWaitForRoomCheckTheirUserAgain(t *testing.T) {
 	waitfor.AtLeast(t, "unread answers", tightMemory/8, b.UsedMemory)
 	wantCode(t, admin.ask(remoting.DeleteUser, "", "username", "shop"), remoting.Success)
 	for range queries {
-		a, err := readAnswer(conn)
+		a, err := brokertest.ReadFrame(conn)
 		must(t, err)
 		if strings.Contains(a.Remark, "was deleted") {
 			return

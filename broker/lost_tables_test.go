@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/progress"
 )
@@ -83,7 +84,7 @@ func TestLostTablesReturnFromTheSlave(t *testing.T) {
 			for _, name := range []string{"topics.json", "subscriptionGroup.json"} { // temporary files come and go
 				must(t, os.Link(filepath.Join(config, name), filepath.Join(copied, name)))
 			}
-			at.ask(remoting.UpdateAndCreateTopic, "", "topic", "Orders", "readQueueNums", 7, "writeQueueNums", 7, "perm", 6)
+			at.do(brokertest.CreateTopic("Orders", 7))
 			at.send("Orders", 0, "x")
 			at.ask(remoting.UpdateAndCreateGroup, `{"groupName":"billing"}`)
 			at.ask(remoting.DeleteTopicInBroker, "", "topic", "Deleted")
@@ -140,7 +141,7 @@ func TestMasterWithNewDiskHasTablesOfReplica(t *testing.T) {
 	master, slave := g.begin(t.TempDir(), 0), g.begin(t.TempDir(), 1)
 	defer func() { must(t, slave.Close()) }()
 	at, there := connect(t, master), connect(t, slave)
-	at.ask(remoting.UpdateAndCreateTopic, "", "topic", "Orders", "readQueueNums", 7, "writeQueueNums", 7, "perm", 6)
+	at.do(brokertest.CreateTopic("Orders", 7))
 	at.send("Orders", 0, "x")
 	waitfor.Equal(t, "the queues at the slave", 7, func() int { return there.topicQueues("Orders") })
 	waitfor.Equal(t, "the lag of the slave", 0, func() int64 {

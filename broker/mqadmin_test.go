@@ -8,8 +8,8 @@ import (
 
 	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/manualtest"
-	"github.com/warmlog/warmlog/internal/testing/testport"
 )
 
 // Reasons why a subcommand does not work, in Markdown.
@@ -234,23 +234,12 @@ func listDifferences() string {
 
 // handledRequests returns a function that reports whether the broker or the name service handles a request.
 func handledRequests(t *testing.T) func(code int32) bool {
-	l := testport.Listen(t)
-	names := nameservice.NewServer(remoting.Options{})
-	t.Cleanup(names.Close)
-	go func() { _ = names.Serve(l) }() // until Close
-	conn, err := remoting.Dial(t.Context(), l.Addr().String(), remoting.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { conn.Close() })
+	conn := brokertest.Dial(t, brokertest.Serve(t, nameservice.NewServer(remoting.Options{})))
 	return func(code int32) bool {
 		if requestsByCode[code] != nil {
 			return code != remoting.UpdateStaticTopic // its handler refuses it
 		}
-		answer, err := conn.Call(t.Context(), &remoting.Command{Code: code})
-		if err != nil {
-			t.Fatal(err)
-		}
+		answer := brokertest.Ask(t, conn, &remoting.Command{Code: code})
 		return answer.Code != remoting.NotSupported
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
-	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -181,11 +180,10 @@ func TestQueryOfQueueEntries(t *testing.T) {
 	c := connect(t, b)
 	var entries []string
 	for range 4 {
-		id, _ := c.send("Orders", 0, "x", "TAGS", "a").Fields.Get("msgId")
-		v, err := message.Decode(c.ask(remoting.ViewMessageByID, "", "offset", offsetOf(t, id)).Body)
-		must(t, err)
+		sent := c.send("Orders", 0, "x", "TAGS", "a")
+		v := c.view(sent)
 		entries = append(entries,
-			fmt.Sprintf(`{"physicOffset":%d,"physicSize":%d,"tagsCode":97}`, offsetOf(t, id), v.Size()))
+			fmt.Sprintf(`{"physicOffset":%d,"physicSize":%d,"tagsCode":97}`, offsetOf(t, sent), v.Size()))
 	}
 	must(t, b.Store().Dispatch(t.Context()))
 	c.subscribe("Clerks", "Orders", "a || b", 1)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
@@ -41,8 +42,7 @@ func newPopBench(b *testing.B) *popBench {
 }
 
 func (p *popBench) createTopic(name string, queues int) {
-	wantCode(p.b, p.ask(remoting.UpdateAndCreateTopic, "", "topic", name, "readQueueNums", queues,
-		"writeQueueNums", queues, "perm", 6), remoting.Success)
+	wantCode(p.b, p.do(brokertest.CreateTopic(name, queues)), remoting.Success)
 }
 
 func (p *popBench) append(topic string, queue int) {

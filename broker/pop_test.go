@@ -16,6 +16,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -51,10 +52,8 @@ func (c client) popWant(want, code int32, fields ...any) {
 // receipts returns the bodies of an answer, with a + for each retry, and the fields that acknowledge them.
 func receipts(t testing.TB, a *remoting.Command) (got []string, handles [][]any) {
 	t.Helper()
-	for b := a.Body; len(b) > 0; {
-		v, err := message.Decode(b)
-		must(t, err)
-		got, b = append(got, strings.TrimSpace(string(v.Body()))+strings.Repeat("+", int(v.ReconsumeTimes()))), b[v.Size():]
+	for _, v := range brokertest.Records(t, a.Body) {
+		got = append(got, strings.TrimSpace(string(v.Body()))+strings.Repeat("+", int(v.ReconsumeTimes())))
 		handles = append(handles, []any{"queueId", v.QueueID(), "offset", v.QueueOffset(), "extraInfo", fmt.Sprint("0 0 0 ", field(t, a, "reviveQid"))})
 	}
 	return got, handles

@@ -7,9 +7,11 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -155,7 +157,8 @@ func TestResetReachesRunningConsumer(t *testing.T) {
 		reads.awaitCommitted("billing", 9)
 		answer := make(chan *remoting.Command)
 		go func() { // the long poll ends
-			a, err := reads.conn.Call(context.Background(), command(remoting.PullMessage, pullFields("billing", "Orders", 0, 10, 20_000)...))
+			poll := brokertest.LongPoll("billing", "Orders", 0, 10, 20*time.Second)
+			a, err := reads.conn.Call(context.Background(), poll)
 			if err != nil {
 				t.Error(err)
 			}
@@ -202,7 +205,7 @@ func TestProgressAfterPowerCut(t *testing.T) {
 	defer func() { must(t, master.Close()) }()
 	c = connect(t, master)
 	waitfor.Call(t, "a ready master", master.Node().Ready)
-	c.ask(remoting.UpdateConsumerOffset, "", "consumerGroup", "billing", "topic", "Orders", "queueId", 0, "commitOffset", 10) // a running consumer does not know
+	c.do(brokertest.Commit("billing", "Orders", 0, 10)) // a running consumer does not know
 	c.sendNumbers(5, 15)
 	slave = g.begin(dirs[1], 1)
 	defer func() { must(t, slave.Close()) }()

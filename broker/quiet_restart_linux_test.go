@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/memlease"
 	"github.com/warmlog/warmlog/internal/testing/tempdir"
@@ -95,8 +96,7 @@ func (m *member) produce() (stop func()) {
 	var sending sync.WaitGroup
 	sending.Go(func() {
 		for ; ctx.Err() == nil; time.Sleep(2 * time.Millisecond) {
-			send := command(remoting.SendMessageV2, sendFields()...)
-			send.Body = []byte("order")
+			send := brokertest.Send("Orders", 0, "order")
 			_, _ = c.conn.Call(m.t.Context(), send)
 		}
 	})

@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -116,8 +117,8 @@ func TestBrokerPermission(t *testing.T) {
 	o := broker.Options{Dir: t.TempDir(), NameServers: []string{address}}
 	b := begin(t, o)
 	c, server := connect(t, b), connectTo(t, address)
-	c.succeeds(c.send("Orders", 0, "x"), c.ask(remoting.UpdateAndCreateTopic, "", "topic", "Ordered",
-		"readQueueNums", 1, "writeQueueNums", 1, "perm", 6, "topicFilterType", "SINGLE_TAG", "order", true))
+	c.succeeds(c.send("Orders", 0, "x"),
+		c.do(brokertest.CreateTopic("Ordered", 1, "topicFilterType", "SINGLE_TAG", "order", true)))
 	wantRoute := func(perm int) {
 		t.Helper()
 		var route struct{ QueueDatas []struct{ Perm int } }

@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/progress"
@@ -79,8 +80,7 @@ func TestDeletedTopicLeavesTheRoute(t *testing.T) {
 		address, service := names(t)
 		c := connect(t, open(t, broker.Options{NameServers: []string{address}}))
 		for i := range others + 2 {
-			wantCode(t, c.ask(remoting.UpdateAndCreateTopic, "", "topic", fmt.Sprint("T", i), "readQueueNums", 1,
-				"writeQueueNums", 1, "perm", 6), remoting.Success)
+			wantCode(t, c.do(brokertest.CreateTopic(fmt.Sprint("T", i), 1)), remoting.Success)
 		}
 		_, err := service.Table.Register(&nameservice.Registration{
 			Name: "other", Address: "127.0.0.1:1", Topics: map[string]progress.Topic{"T0": {}},

@@ -14,7 +14,6 @@ func TestTrimmedMessageIsNotFoundByItsID(t *testing.T) {
 	c.succeeds(trimmed, kept)
 	must(t, b.Store().Trim(t.Context(), "Orders", 0, 1))
 	for sent, want := range map[*remoting.Command]int32{trimmed: remoting.SystemError, kept: remoting.Success} {
-		id, _ := sent.Fields.Get("msgId")
-		wantCode(t, c.ask(remoting.ViewMessageByID, "", "offset", offsetOf(t, id)), want)
+		wantCode(t, c.ask(remoting.ViewMessageByID, "", "offset", offsetOf(t, sent)), want)
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/manualtest"
 )
 
@@ -28,11 +29,7 @@ func TestEveryRequestHasPermissions(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer b.Close()
-	conn, err := remoting.Dial(t.Context(), b.Address(), remoting.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
+	conn := brokertest.Dial(t, b.Address())
 	source, err := os.ReadFile("remoting/codes.go")
 	if err != nil {
 		t.Fatal(err)
@@ -44,10 +41,7 @@ func TestEveryRequestHasPermissions(t *testing.T) {
 	}
 	slices.Sort(codes)
 	for _, code := range slices.Compact(codes) {
-		answer, err := conn.Call(t.Context(), &remoting.Command{Code: code})
-		if err != nil {
-			t.Fatal(err)
-		}
+		answer := brokertest.Ask(t, conn, &remoting.Command{Code: code})
 		handled := answer.Remark != fmt.Sprintf("request code %d is not supported", code)
 		row := requestsByCode[code]
 		if listed := row != nil && len(row.needs) > 0; handled != listed {

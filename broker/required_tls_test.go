@@ -8,28 +8,23 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/testing/testport"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 func loginWithTLS(t testing.TB, b *broker.Broker, name string) client {
-	conn, err := remoting.Dial(t.Context(), b.Address(), remoting.Options{
+	conn := brokertest.DialWith(t, b.Address(), remoting.Options{
 		TLS:         &tls.Config{InsecureSkipVerify: true},
 		Credentials: remoting.Credentials{AccessKey: name, SecretKey: "secret"},
 	})
-	must(t, err)
-	t.Cleanup(func() { conn.Close() })
 	return client{t, conn}
 }
 
 // The name service and the master require TLS. The slave does not, and finds out that they do.
 func TestBrokersUseTLSWhereItIsRequired(t *testing.T) {
 	t.Parallel()
-	l := testport.Listen(t)
-	service := nameservice.NewServer(remoting.Options{RequireTLS: true})
-	go func() { _ = service.Serve(l) }() // until Close
-	t.Cleanup(service.Close)
-	o := broker.Options{NameServers: []string{l.Addr().String()}}
+	service := brokertest.Serve(t, nameservice.NewServer(remoting.Options{RequireTLS: true}))
+	o := broker.Options{NameServers: []string{service}}
 	o.Remoting.RequireTLS = true
 	master := open(t, secured(t, o))
 	waitfor.Call(t, "a ready master", master.Node().Ready)

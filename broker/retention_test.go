@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -31,8 +32,7 @@ func (c client) overfill() {
 
 // sendBack returns the message of a send to the broker, for a retry of the group G after the first delay level.
 func (c client) sendBack(sent *remoting.Command) *remoting.Command {
-	id, _ := sent.Fields.Get("msgId")
-	return c.ask(remoting.ConsumerSendBack, "", "group", "G", "offset", offsetOf(c.t, id), "delayLevel", 1)
+	return c.do(brokertest.SendBack("G", offsetOf(c.t, sent), 1))
 }
 
 // isTrimmed applies retention, and reports whether the first segment is deleted.

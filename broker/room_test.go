@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/store/work"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
@@ -100,7 +101,7 @@ func TestEachKindOfSendMayFillTheProperties(t *testing.T) {
 		t.Errorf("the largest properties have %d bytes", size)
 	}
 	large := c.fullProperty()
-	c.succeeds(c.ask(remoting.SendBatchMessage, batchMember("large", large), sendFields()...))
+	c.succeeds(c.do(brokertest.SendBatch("Orders", 0, batchMember("large", large))))
 	wantProperty(t, awaitRecord(t, b, "Orders", 3), large)
 	large = c.fullProperty("TRAN_MSG", "true", "PGROUP", "shop")
 	c.succeeds(c.endHalf(c.half("x", "large", large), message.SysFlagCommit))

@@ -16,6 +16,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -346,8 +347,7 @@ func TestRoutingByPolicy(t *testing.T) {
 				{"the last message", file + 1, "*", remoting.Success},
 				{"the end", file + 2, "*", remoting.PullNotFound},
 			} {
-				a := c.ask(remoting.PullMessage, "", "consumerGroup", "billing", "topic", "Orders", "queueId", 0, "queueOffset", pull.offset, "maxMsgNums", 32,
-					"sysFlag", 4, "commitOffset", 0, "suspendTimeoutMillis", 0, "subscription", pull.tag, "subVersion", 0)
+				a := c.do(brokertest.Pull("billing", "Orders", 0, pull.offset, "subscription", pull.tag))
 				if a.Code != pull.code || field(t, a, "suggestWhichBrokerId") != by.sent[i] {
 					t.Errorf("%s: %+v, want broker %d", pull.name, a, by.sent[i])
 				}

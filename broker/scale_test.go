@@ -13,6 +13,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
@@ -265,7 +266,7 @@ func (f *scaleFixture) poll(c client, group, topic string) {
 }
 
 func longPoll(group, topic string, queue int, offset int64) *remoting.Command {
-	return command(remoting.PullMessage, pullFields(group, topic, queue, offset, int(time.Minute.Milliseconds()))...)
+	return brokertest.LongPoll(group, topic, queue, offset, time.Minute)
 }
 
 // heartbeatOf returns the heartbeat of a client that is a producer, and a consumer of a topic in some groups.

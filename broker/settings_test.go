@@ -16,6 +16,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/store/work"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -70,7 +71,7 @@ func (m *members) file(i int, name string) string { return filepath.Join(m.dirs[
 // setQueues creates or changes a topic.
 func (c client) setQueues(topic string, n int) *remoting.Command {
 	c.t.Helper()
-	return c.ask(remoting.UpdateAndCreateTopic, "", "topic", topic, "readQueueNums", n, "writeQueueNums", n, "perm", 6)
+	return c.do(brokertest.CreateTopic(topic, n))
 }
 
 func (c client) setRetries(group string, n int) *remoting.Command {

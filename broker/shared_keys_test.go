@@ -3,27 +3,18 @@ package broker_test
 import (
 	"bytes"
 	"compress/zlib"
-	"encoding/binary"
 	"slices"
 	"testing"
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
 
 // sharedKey is the key of the first message of Java producers in equal containers.
 const sharedKey = "7F00000100012D38EDFD5F81D3110001"
-
-// batchMemberWith is batchMember with a body.
-func batchMemberWith(body string, props ...string) string {
-	const bodyAt = 20
-	b := slices.Insert([]byte(batchMember(props...)), bodyAt, []byte(body)...)
-	binary.BigEndian.PutUint32(b, uint32(len(b)))
-	binary.BigEndian.PutUint32(b[bodyAt-4:], uint32(len(body)))
-	return string(b)
-}
 
 func compress(t testing.TB, body string) string {
 	var b bytes.Buffer
@@ -49,14 +40,14 @@ var sendKinds = map[string]sendKind{
 	"timer":       sendWith("TIMER_DELAY_SEC", "600"),
 	"transaction": sendWith(halfProperties...),
 	"batch": func(c client, body string) *remoting.Command {
-		return c.sendBatch(0, batchMemberWith(body, "UNIQ_KEY", sharedKey))
+		return c.sendBatch(0, brokertest.BatchMember(body, 0, "UNIQ_KEY", sharedKey))
 	},
 	"batch without keys": func(c client, body string) *remoting.Command {
-		return c.sendBatch(0, batchMemberWith(body), "UNIQ_KEY", sharedKey)
+		return c.sendBatch(0, brokertest.BatchMember(body, 0), "UNIQ_KEY", sharedKey)
 	},
 	"compressed": func(c client, body string) *remoting.Command {
-		return c.ask(remoting.SendMessageV2, compress(c.t, body), "b", "Orders", "c", "TBW102", "e", 0,
-			"f", message.SysFlagCompressed, "g", 1, "h", 0, "i", properties("UNIQ_KEY", sharedKey))
+		return c.do(brokertest.Send("Orders", 0, compress(c.t, body),
+			"f", message.SysFlagCompressed, "i", properties("UNIQ_KEY", sharedKey)))
 	},
 }
 
@@ -168,7 +159,7 @@ func TestBatchThatWasReadCanBeSentAgain(t *testing.T) {
 	b := open(t, deduplicating(broker.Options{}))
 	c := connect(t, b)
 	c.succeeds(sendKinds["plain"](c, "a"))
-	c.succeeds(c.sendBatch(0, batchMemberWith("a", "UNIQ_KEY", sharedKey, "CLUSTER", "DefaultCluster")))
+	c.succeeds(c.sendBatch(0, brokertest.BatchMember("a", 0, "UNIQ_KEY", sharedKey, "CLUSTER", "DefaultCluster")))
 	wantStored(t, b, "Orders", "a", "a")
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
@@ -34,11 +35,6 @@ func (p *unevenPair) ask(code int32, fields ...any) *remoting.Command {
 	return p.atMaster.ask(code, "", append(fields, "topic", "Orders", "queueId", 0)...)
 }
 
-func (p *unevenPair) oldOffset(t *testing.T) int64 {
-	id, _ := p.old.Fields.Get("msgId")
-	return offsetOf(t, id)
-}
-
 func (p *unevenPair) awaitRetry(t *testing.T) {
 	waitfor.True(t, "the retry", func() bool {
 		a := p.atMaster.ask(remoting.GetMaxOffset, "", "topic", "%RETRY%G", "queueId", 0)
@@ -52,10 +48,10 @@ func TestRequestsThatNameAMessageOfTheHistory(t *testing.T) {
 	wantCode(t, p.atMaster.sendBack(p.old), remoting.Success)
 	p.awaitRetry(t)
 	view := func(offset int64) *remoting.Command { return p.ask(remoting.ViewMessageByID, "offset", offset) }
-	if a := view(p.oldOffset(t)); a.Code != remoting.Success || !strings.Contains(string(a.Body), "old") {
+	if a := view(offsetOf(t, p.old)); a.Code != remoting.Success || !strings.Contains(string(a.Body), "old") {
 		t.Errorf("the message by its id: %d, %s", a.Code, a.Remark)
 	}
-	for _, wrong := range []int64{-1, p.oldOffset(t) + 1} {
+	for _, wrong := range []int64{-1, offsetOf(t, p.old) + 1} {
 		wantCode(t, view(wrong), remoting.SystemError)
 	}
 	a := p.ask(remoting.QueryMessage, "key", "k", "maxNum", 1, "beginTimestamp", 0, "endTimestamp", 0)
@@ -67,7 +63,7 @@ func TestRequestsThatNameAMessageOfTheHistory(t *testing.T) {
 		t.Errorf("the statistics are %s", stats)
 	}
 	p.atMaster.trim("Orders", `"queue":0,"below":2`)
-	wantCode(t, view(p.oldOffset(t)), remoting.SystemError)
+	wantCode(t, view(offsetOf(t, p.old)), remoting.SystemError)
 }
 
 // RocketMQ's Go client commits the message after any answer.
@@ -75,12 +71,10 @@ func TestReturnedMessageGetsNoAnswerWhileItsSourceIsAbsent(t *testing.T) {
 	t.Parallel()
 	p := newUnevenPair(t, false)
 	p.stopSource(t)
-	conn, err := remoting.Dial(t.Context(), p.master.Address(), remoting.Options{})
-	must(t, err)
-	defer conn.Close()
+	conn := brokertest.Dial(t, p.master.Address())
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second) // as that client
 	defer cancel()
-	back := command(remoting.ConsumerSendBack, "group", "G", "offset", p.oldOffset(t), "delayLevel", 1)
+	back := brokertest.SendBack("G", offsetOf(t, p.old), 1)
 	if a, err := conn.Call(ctx, back); !errors.Is(err, context.DeadlineExceeded) {
 		t.Fatalf("the broker answers %+v, %v", a, err)
 	}
@@ -100,7 +94,7 @@ func TestAnswersThatNeedAnAbsentSourceFailAndChangeNothing(t *testing.T) {
 		"earliest time":  p.ask(remoting.GetEarliestStoreTime),
 		"reset":          p.ask(remoting.ResetOffset, "group", "billing", "timestamp", 0),
 		"new group":      p.ask(remoting.QueryConsumerOffset, "consumerGroup", "new"),
-		"message by id":  p.ask(remoting.ViewMessageByID, "offset", p.oldOffset(t)),
+		"message by id":  p.ask(remoting.ViewMessageByID, "offset", offsetOf(t, p.old)),
 	} {
 		if a.Code != remoting.SystemError || !strings.Contains(a.Remark, router.BrokerName(1)) {
 			t.Errorf("%s: %d, %s", name, a.Code, a.Remark)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 )
 
 func (c *client) sendMany(body string, count int) {
@@ -47,8 +48,7 @@ func TestCommitBeyondTheEndSkipsNoLaterMessage(t *testing.T) {
 	c.consumer("billing", "Orders")
 	for _, want := range []int64{2, 2} { // a new group begins at the end, and then keeps its offset
 		c.sendMany("old", 2)
-		a := c.ask(remoting.UpdateConsumerOffset, "", "consumerGroup", "billing", "topic", "Orders", "queueId", 0,
-			"commitOffset", 100)
+		a := c.do(brokertest.Commit("billing", "Orders", 0, 100))
 		if a.Code != remoting.Success || !strings.Contains(a.Remark, "beyond the end") {
 			t.Errorf("the answer is %+v", a)
 		}
@@ -77,8 +77,7 @@ func TestToolSetsTheOffsetOfAMovedGroup(t *testing.T) {
 		t.Helper()
 		for _, c := range []client{member, puller} {
 			tool.committed("billing", "Orders", 0) // tells no consumer
-			a := c.ask(remoting.UpdateConsumerOffset, "", "consumerGroup", "billing", "topic", "Orders", "queueId", 0,
-				"commitOffset", 4)
+			a := c.do(brokertest.Commit("billing", "Orders", 0, 4))
 			if at := tool.committed("billing", "Orders", 0); at != want || !strings.HasPrefix(a.Remark, "ignored") {
 				t.Errorf("a stale commit gets %+v, and the group is at %d, want %d", a, at, want)
 			}

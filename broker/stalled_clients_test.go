@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
@@ -32,7 +33,7 @@ func TestUnreadPullsOfSmallRecordsReachTheMemoryLimit(t *testing.T) {
 		must(t, err)
 	}
 	must(t, b.Store().Dispatch(t.Context()))
-	pull := command(remoting.PullMessage, append(pullFields("billing", "Orders", 0, 0, 0), "maxMsgNums", 1024)...)
+	pull := brokertest.LongPoll("billing", "Orders", 0, 0, 0, "maxMsgNums", 1024)
 	stall(t, b, bytes.Repeat(remoting.Append(nil, pull), pulls))
 	waitfor.True(t, "the end of the connection", func() bool {
 		return strings.Contains(c.runtimeInfo(), `"connectionsFull":"1"`)
@@ -70,8 +71,8 @@ func TestForwardedWritesPassAnUnansweredReply(t *testing.T) {
 	shopProducer(t, master, func(r *remoting.Request) { pushed <- r.Ticket() })
 	c := connect(t, former)
 	wantCode(t, c.send("Orders", 0, "before"), remoting.Success)
-	reply, err := c.conn.Start(command(remoting.SendReplyMessageV2,
-		sendFields("b", "DefaultCluster_REPLY_TOPIC", "i", properties("REPLY_TO_CLIENT", "ann"))...))
+	reply, err := c.conn.Start(withCode(remoting.SendReplyMessageV2,
+		brokertest.Send("DefaultCluster_REPLY_TOPIC", 0, "", "i", properties("REPLY_TO_CLIENT", "ann"))))
 	must(t, err)
 	ticket := waitfor.Receive(t, "the reply", pushed)
 	wantCode(t, c.send("Orders", 0, "after"), remoting.Success)

@@ -9,8 +9,8 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
-	"github.com/warmlog/warmlog/message"
 )
 
 // joinAs sends the heartbeat of a consumer of Orders.
@@ -35,8 +35,7 @@ func (c client) configureGroup(group, members string) {
 
 func (c client) configureTopic(topic string, perm int, filterType string) {
 	c.t.Helper()
-	wantCode(c.t, c.ask(remoting.UpdateAndCreateTopic, "", "topic", topic, "readQueueNums", 1, "writeQueueNums", 1,
-		"perm", perm, "topicFilterType", filterType), remoting.Success)
+	wantCode(c.t, c.do(brokertest.CreateTopic(topic, 1, "perm", perm, "topicFilterType", filterType)), remoting.Success)
 }
 
 func TestGroupCanForbidBroadcasting(t *testing.T) {
@@ -138,10 +137,10 @@ func TestUnlockOfAnotherBrokersQueueKeepsLock(t *testing.T) {
 
 func TestSendBackNeedsWritableRetryTopic(t *testing.T) {
 	c := connect(t, open(t, broker.Options{}))
-	id, _ := c.send("Orders", 0, "x").Fields.Get("msgId")
+	sent := c.send("Orders", 0, "x")
 	for perm, want := range map[int]int32{4: remoting.NoPermission, 6: remoting.Success} {
 		c.configureTopic("%RETRY%G", perm, "SINGLE_TAG")
-		a := c.ask(remoting.ConsumerSendBack, "", "group", "G", "offset", offsetOf(t, id), "delayLevel", 0)
+		a := c.do(brokertest.SendBack("G", offsetOf(t, sent), 0))
 		wantCode(t, a, want)
 	}
 }
@@ -152,9 +151,7 @@ func TestNewTopicInheritsFromItsTemplate(t *testing.T) {
 	a := c.ask(remoting.SendMessageV2, "x", "b", "Orders", "c", "Template", "e", 0, "f", 0, "g", 1, "h", 0)
 	wantCode(t, a, remoting.Success)
 	wantCode(t, c.pull("G", "Orders", 0, 0, 0), remoting.NoPermission)
-	id, _ := a.Fields.Get("msgId")
-	v, err := message.Decode(c.ask(remoting.ViewMessageByID, "", "offset", offsetOf(t, id)).Body)
-	must(t, err)
+	v := c.view(a)
 	if v.SysFlag() != 2 {
 		t.Errorf("the message has the flags %#x, want that of multiple tags", v.SysFlag())
 	}

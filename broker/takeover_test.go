@@ -21,6 +21,7 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/fixtures"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -105,11 +106,8 @@ func (c client) drain(topic string, fields ...any) string {
 		}
 		got, handles := receipts(c.t, a)
 		all = append(all, got...)
-		for i, b := 0, a.Body; len(b) > 0; i++ {
-			v, err := message.Decode(b)
-			must(c.t, err)
+		for i, v := range brokertest.Records(c.t, a.Body) {
 			c.ack(append(handles[i], "consumerGroup", "workers", "topic", string(v.Topic())))
-			b = b[v.Size():]
 		}
 	}
 }

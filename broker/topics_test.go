@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
 )
@@ -18,8 +19,8 @@ import (
 // setUp creates or changes a topic, like mqadmin updateTopic.
 func (c client) setUp(topic, attributes string) *remoting.Command {
 	c.t.Helper()
-	return c.ask(remoting.UpdateAndCreateTopic, "", "topic", topic, "defaultTopic", "TBW102", "readQueueNums", 4, "writeQueueNums", 4, "perm", 6,
-		"topicFilterType", "SINGLE_TAG", "order", false, "attributes", attributes)
+	return c.do(brokertest.CreateTopic(topic, 4, "defaultTopic", "TBW102", "topicFilterType", "SINGLE_TAG",
+		"order", false, "attributes", attributes))
 }
 
 // Attributes of a topic are changed one by one, with RocketMQ's checks, and persisted.
@@ -94,10 +95,10 @@ func TestRetryTopicWithFewerQueues(t *testing.T) {
 	c := connect(t, b)
 	c.consumer("billing", "Orders")
 	c.ask(remoting.UpdateAndCreateGroup, `{"groupName":"billing","retryQueueNums":8}`)
-	id, _ := c.send("Orders", 0, "hard").Fields.Get("msgId")
+	sent := c.send("Orders", 0, "hard")
 	const times = 20
 	for range times {
-		c.ask(remoting.ConsumerSendBack, "", "group", "billing", "offset", offsetOf(t, id), "delayLevel", 1)
+		c.do(brokertest.SendBack("billing", offsetOf(t, sent), 1))
 	}
 	delivered(t, b, 1, times)
 	var got []string // several pulls may be necessary: the limits for messages on disk are lower

@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -31,8 +32,8 @@ func (c client) half(body string, props ...string) []any {
 	c.t.Helper()
 	a := c.send("Orders", 0, body, append(props, "TRAN_MSG", "true", "PGROUP", "shop", "UNIQ_KEY", body)...)
 	wantCode(c.t, a, remoting.Success)
-	id, _ := a.Fields.Get("msgId")
-	return []any{"producerGroup", "shop", "tranStateTableOffset", field(c.t, a, "queueOffset"), "commitLogOffset", offsetOf(c.t, id), "msgId", body}
+	return []any{"producerGroup", "shop", "tranStateTableOffset", field(c.t, a, "queueOffset"),
+		"commitLogOffset", offsetOf(c.t, a), "msgId", body}
 }
 
 func (c client) endHalf(half []any, result int32, changed ...any) *remoting.Command {
@@ -67,10 +68,7 @@ func shopProducer(t testing.TB, b *broker.Broker, handle func(*remoting.Request)
 }
 
 func shopProducerWith(t testing.TB, b *broker.Broker, o remoting.Options) client {
-	conn, err := remoting.Dial(t.Context(), b.Address(), o)
-	must(t, err)
-	t.Cleanup(func() { conn.Close() })
-	c := client{t, conn}
+	c := client{t, brokertest.DialWith(t, b.Address(), o)}
 	wantCode(t, c.ask(remoting.HeartBeat, `{"clientID":"ann","producerDataSet":[{"groupName":"shop"}]}`), remoting.Success)
 	return c
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
@@ -48,7 +49,7 @@ func killAfterAJoin(t *testing.T, otherReaders map[string]int64) *broker.Broker 
 	c.commit("billing", "Orders", 0, 5)
 	before := storetest.CopyRunning(t, filepath.Join(b.Store().Dir(), "config"))
 	c.consumer("new", "Orders")
-	c.ask(remoting.QueryConsumerOffset, "", "consumerGroup", "new", "topic", "Orders", "queueId", 0)
+	c.do(brokertest.Committed("new", "Orders", 0))
 
 	o.Dir = storetest.CopyRunning(t, b.Store().Dir())
 	must(t, os.RemoveAll(filepath.Join(o.Dir, "config")))

@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
@@ -49,7 +50,7 @@ func TestRetentionReportsUnreadMessages(t *testing.T) {
 	c.commit("billing", "Orders", 0, 3)
 	c.commit("audit", "Orders", 0, messages)
 	for _, group := range []string{"stuck", "curious"} { // curious has no consumer
-		c.ask(remoting.QueryConsumerOffset, "", "consumerGroup", group, "topic", "Orders", "queueId", 0)
+		c.do(brokertest.Committed(group, "Orders", 0))
 	}
 	ctx := context.Background()
 	must(t, b.Store().Dispatch(ctx))

@@ -2,7 +2,6 @@ package broker_test
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -18,9 +17,9 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
-	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -33,6 +32,10 @@ func TestHarmfulRequestsAreRejected(t *testing.T) {
 	c.consumer("billing", "Orders")
 	topic := func(name string, queues any, more ...any) []any {
 		return append([]any{"topic", name, "defaultTopic", "TBW102", "readQueueNums", queues, "writeQueueNums", queues, "perm", 6}, more...)
+	}
+	pull := func(group, subscription string) []any {
+		return []any{"consumerGroup", group, "topic", "Orders", "queueId", 0, "queueOffset", 0, "maxMsgNums", 32,
+			"sysFlag", 2 | 4, "subscription", subscription}
 	}
 	for _, row := range []struct {
 		name   string
@@ -50,12 +53,14 @@ func TestHarmfulRequestsAreRejected(t *testing.T) {
 		{"an unknown filter type", remoting.UpdateAndCreateTopic, "", topic("Own", 1, "topicFilterType", "\xff"), remoting.InvalidParameter},
 		{"a group with two billion queues", remoting.UpdateAndCreateGroup, `{"groupName":"many","retryQueueNums":2147483647}`, nil, remoting.InvalidParameter},
 		{"a group that fastjson takes for a reference", remoting.UpdateAndCreateGroup, `{"groupName":"$ref"}`, nil, remoting.InvalidParameter},
-		{"a pull of such a group", remoting.PullMessage, "", pullFields("$ref", "Orders", 0, 0, 0), remoting.SubscriptionGroupNotExist},
+		{"a pull of such a group", remoting.PullMessage, "", pull("$ref", "*"), remoting.SubscriptionGroupNotExist},
 		{"a message that such a group sends back", remoting.ConsumerSendBack, "", []any{"group", "$ref", "offset", 0, "delayLevel", 1}, remoting.SubscriptionGroupNotExist},
-		{"a group name that is not UTF-8", remoting.PullMessage, "", pullFields("\xff", "Orders", 0, 0, 0), remoting.SubscriptionGroupNotExist},
+		{"a group name that is not UTF-8", remoting.PullMessage, "", pull("\xff", "*"),
+			remoting.SubscriptionGroupNotExist},
 		{"progress in a missing queue", remoting.UpdateConsumerOffset, "", []any{"topic", "Orders", "consumerGroup", "billing", "queueId", 1<<31 - 1, "commitOffset", 0}, remoting.InvalidParameter},
 		{"a reset of a missing group", remoting.ResetOffset, "", []any{"topic", "Orders", "group", "missing", "timestamp", -1}, remoting.SubscriptionGroupNotExist},
-		{"a subscription with thousands of tags", remoting.PullMessage, "", append(pullFields("billing", "Orders", 0, 0, 0), "subscription", strings.Repeat("a||", 10000)), remoting.SubscriptionParseFailed},
+		{"a subscription with thousands of tags", remoting.PullMessage, "",
+			pull("billing", strings.Repeat("a||", 10000)), remoting.SubscriptionParseFailed},
 		{"a heartbeat with a million groups", remoting.HeartBeat, `{"clientID":"me","consumerDataSet":[0` + strings.Repeat(",0", 1<<20) + `]}`, nil, remoting.InvalidParameter},
 		{"a long client id", remoting.HeartBeat, `{"clientID":"` + strings.Repeat("x", 1<<20) + `"}`, nil, remoting.InvalidParameter},
 	} {
@@ -88,15 +93,15 @@ func TestTablesAreLimited(t *testing.T) {
 	c.send("Orders", 0, "x")
 	c.consumer("billing", "Orders")
 	c.commit("billing", "Orders", 0, 1)
-	c.ask(remoting.UpdateAndCreateTopic, "", "topic", "Wide", "readQueueNums", 500, "writeQueueNums", 500, "perm", 6)
-	if a := c.ask(remoting.UpdateAndCreateTopic, "", "topic", "Wider", "readQueueNums", 500, "writeQueueNums", 500, "perm", 6); a.Code != remoting.SystemBusy {
+	c.do(brokertest.CreateTopic("Wide", 500))
+	if a := c.do(brokertest.CreateTopic("Wider", 500)); a.Code != remoting.SystemBusy {
 		t.Errorf("too many queues: %+v", a)
 	}
 	for name, ask := range map[string]func(i int) *remoting.Command{
 		"topics": func(i int) *remoting.Command { return untrusted.send(fmt.Sprint("Topic", i), 0, "x") },
 		"groups": func(i int) *remoting.Command { return untrusted.pull(fmt.Sprint("group", i), "Orders", 0, 0, 0) },
 		"progress": func(i int) *remoting.Command {
-			return untrusted.ask(remoting.UpdateConsumerOffset, "", "topic", "Wide", "consumerGroup", "billing", "queueId", i, "commitOffset", 1)
+			return untrusted.do(brokertest.Commit("billing", "Wide", i, 1))
 		},
 		"clients": func(i int) *remoting.Command {
 			return untrusted.ask(remoting.HeartBeat, fmt.Sprintf(`{"clientID":"x","consumerDataSet":[{"groupName":"billing","subscriptionDataSet":[{"topic":"%d"}]}]}`, i))
@@ -130,9 +135,7 @@ func TestTablesAreLimited(t *testing.T) {
 func TestClientsCannotMarkDelayedMessages(t *testing.T) {
 	b := open(t, broker.Options{})
 	c := connect(t, b)
-	id, _ := c.send("Orders", 0, "x", "DELAYED_FROM", "0", "TAGS", "t").Fields.Get("msgId")
-	v, err := message.Decode(c.ask(remoting.ViewMessageByID, "", "offset", offsetOf(t, id)).Body)
-	must(t, err)
+	v := c.view(c.send("Orders", 0, "x", "DELAYED_FROM", "0", "TAGS", "t"))
 	if v.Property("DELAYED_FROM") != nil || string(v.Property("TAGS")) != "t" {
 		t.Errorf("%s", v.Properties())
 	}
@@ -146,8 +149,7 @@ func TestPullExaminesLimitedMessages(t *testing.T) {
 		c.send("Orders", 0, "x", "TAGS", "open")
 	}
 	must(t, b.Store().Dispatch(context.Background()))
-	a := c.ask(remoting.PullMessage, "", "consumerGroup", "billing", "topic", "Orders", "queueId", 0, "queueOffset", 0, "maxMsgNums", 1<<31-1,
-		"sysFlag", 4, "commitOffset", 0, "suspendTimeoutMillis", 0, "subscription", "paid", "subVersion", 0)
+	a := c.do(brokertest.Pull("billing", "Orders", 0, 0, "maxMsgNums", 1<<31-1, "subscription", "paid"))
 	if next := field(t, a, "nextBeginOffset"); a.Code != remoting.PullRetryImmediately || next < 100 || next > 1024 {
 		t.Errorf("%+v", a)
 	}
@@ -195,10 +197,10 @@ func TestOneClientPerConnection(t *testing.T) {
 func TestRefusedClientsAreCounted(t *testing.T) {
 	b := open(t, broker.Options{Remoting: remoting.Options{MaxConns: 2}})
 	c := connect(t, b)
-	figure := func(name string) string {
-		var info struct{ Table map[string]string }
-		must(t, json.Unmarshal(c.ask(remoting.GetBrokerRuntimeInfo, "").Body, &info))
-		return info.Table[name]
+	figure := func(name string) int64 {
+		n, err := brokertest.Figure(c.ask(remoting.GetBrokerRuntimeInfo, ""), name)
+		must(t, err)
+		return n
 	}
 	sendText := func(text string) {
 		conn, err := net.Dial("tcp", b.Address())
@@ -208,12 +210,12 @@ func TestRefusedClientsAreCounted(t *testing.T) {
 		_, _ = io.Copy(io.Discard, conn)  // returns when the broker has closed it
 	}
 	sendText("GET / HTTP/1.1\r\n\r\n")
-	waitfor.Equal(t, "broken connections", "1", func() string { return figure("connectionsBroken") })
-	waitfor.Equal(t, "open connections", "1", func() string { return figure("connections") })
+	waitfor.Equal(t, "broken connections", 1, func() int64 { return figure("connectionsBroken") })
+	waitfor.Equal(t, "open connections", 1, func() int64 { return figure("connections") })
 	connect(t, b).ask(remoting.GetMinOffset, "", "topic", "T", "queueId", 0)
 	sendText("")
-	if n := figure("connectionsRefused"); n != "1" {
-		t.Errorf("%s connections were refused", n)
+	if n := figure("connectionsRefused"); n != 1 {
+		t.Errorf("%d connections were refused", n)
 	}
 }
 

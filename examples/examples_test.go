@@ -14,6 +14,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/testproc"
@@ -133,13 +134,8 @@ func TestReplicatedKeepsAcknowledgedEntriesAcrossAFailOver(t *testing.T) {
 func TestCustomBrokerAppliesItsRules(t *testing.T) {
 	long.Slow(t)
 	_, address, _ := serve(t, build(t, "custombroker"), "-dir", "store", "-name-service", "127.0.0.1:0")
-	conn, err := remoting.Dial(t.Context(), address, remoting.Options{})
-	must(t, err)
-	defer conn.Close()
-	var fields remoting.Fields
-	for name, value := range map[string]string{"b": "Orders", "c": "TBW102", "e": "0", "f": "0", "g": "0", "h": "0"} {
-		fields.Set(name, value)
-	}
+	conn := brokertest.Dial(t, address)
+	fields := brokertest.Send("Orders", 0, "").Fields
 	for _, c := range []struct {
 		code, wantCode int32
 		body, wantBody string

@@ -1,36 +1,24 @@
 package examples
 
 import (
-	"bytes"
 	"context"
 	"io"
 	"net/http"
 	"os/exec"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/testing/testport"
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // output collects what a process prints.
-type output struct {
-	mu   sync.Mutex
-	text bytes.Buffer // guarded by mu
-}
-
-func (o *output) Write(b []byte) (int, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.text.Write(b)
-}
+type output struct{ testproc.Log }
 
 // lines returns the whole lines.
 func (o *output) lines() []string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	lines := strings.Split(o.text.String(), "\n")
+	lines := strings.Split(o.String(), "\n")
 	return lines[:len(lines)-1]
 }
 

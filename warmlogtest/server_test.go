@@ -1,7 +1,6 @@
 package warmlogtest_test
 
 import (
-	"encoding/binary"
 	"errors"
 	"io/fs"
 	"os"
@@ -11,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -19,31 +19,18 @@ import (
 
 var must = storetest.Must
 
-func dial(t *testing.T, address string) *remoting.Conn {
-	conn, err := remoting.Dial(t.Context(), address, remoting.Options{})
-	must(t, err)
-	t.Cleanup(func() { conn.Close() })
-	return conn
-}
+var dial = brokertest.Dial
 
 func send(body, properties string) *remoting.Command {
-	c := &remoting.Command{Code: remoting.SendMessageV2, Body: []byte(body)}
-	for name, value := range map[string]string{"b": "Orders", "c": "TBW102", "e": "0", "f": "0", "g": "0", "h": "0", "i": properties} {
-		c.Fields.Set(name, value)
-	}
-	return c
+	return brokertest.Send("Orders", 0, body, "i", properties)
 }
 
 func sendBatch(bodies ...string) *remoting.Command {
-	c := send("", "")
-	c.Code = remoting.SendBatchMessage
+	var members string
 	for _, body := range bodies {
-		for _, field := range []int{22 + len(body), 0, 0, 0, len(body)} {
-			c.Body = binary.BigEndian.AppendUint32(c.Body, uint32(field))
-		}
-		c.Body = append(c.Body, body+"\x00\x00"...)
+		members += brokertest.BatchMember(body, 0)
 	}
-	return c
+	return brokertest.SendBatch("Orders", 0, members)
 }
 
 func call(t *testing.T, conn *remoting.Conn, request *remoting.Command, want int32) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/progress"
@@ -251,12 +252,8 @@ func TestRequestsOfOperatorsNeedPermissions(t *testing.T) {
 	})
 	o.register(master("east", "a"))
 	user := o
-	var err error
 	credentials := remoting.Credentials{AccessKey: "user", SecretKey: "secret"}
-	if user.conn, err = remoting.Dial(t.Context(), o.address, remoting.Options{Credentials: credentials}); err != nil {
-		t.Fatal(err)
-	}
-	defer user.conn.Close()
+	user.conn = brokertest.DialWith(t, o.address, remoting.Options{Credentials: credentials})
 	grant := func(entries ...acl.Entry) {
 		set := func(*acl.User) (*acl.User, error) { return &acl.User{Password: "secret", Entries: entries}, nil }
 		if err := o.server.Users.Change("user", set); err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/base/fault"
 	"github.com/warmlog/warmlog/internal/base/private"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -90,7 +91,6 @@ func TestSuccessorIsNoRival(t *testing.T) {
 // foreignServer answers like a name server of RocketMQ that lists firstBroker as the master. Release 4 never answers a
 // request that it does not know. Source: DefaultRequestProcessor.processRequest.
 func foreignServer(t *testing.T, release int) (address string) {
-	l := testport.Listen(t)
 	members := fmt.Sprintf(`{"brokerAddrs":{0:%q},"brokerName":"b","cluster":"c"}`, firstBroker)
 	s := remoting.NewServer(remoting.Options{Handler: func(r *remoting.Request) {
 		answer := &remoting.Command{}
@@ -104,9 +104,7 @@ func foreignServer(t *testing.T, release int) (address string) {
 		}
 		_ = r.Ticket().Answer(answer)
 	}})
-	go func() { _ = s.Serve(l) }() // until Close
-	t.Cleanup(s.Close)
-	return l.Addr().String()
+	return brokertest.Serve(t, s)
 }
 
 func TestConflictAtNameServersOfRocketMQ(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/base/fastjson"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
@@ -28,25 +29,7 @@ func serve(t testing.TB, address string) (*Server, string) {
 	return s, l.Addr().String()
 }
 
-func dial(t testing.TB, address string) *remoting.Conn {
-	t.Helper()
-	conn, err := remoting.Dial(context.Background(), address, remoting.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = conn.Close() })
-	return conn
-}
-
-// ask returns the answer to a request, whatever its code is.
-func ask(t testing.TB, conn *remoting.Conn, cmd *remoting.Command) *remoting.Command {
-	t.Helper()
-	answer, err := conn.Call(context.Background(), cmd)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return answer
-}
+var dial, ask = brokertest.Dial, brokertest.Ask
 
 // awaitAddresses waits until the route of a topic has n addresses.
 func awaitAddresses(t *testing.T, s *Server, topic string, n int) {

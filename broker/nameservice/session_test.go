@@ -7,14 +7,13 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/testing/testport"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/progress"
 )
 
 // countingServer is a name server with a configuration. It reports the number of topics of each registration.
 func countingServer(t *testing.T, config string) (address string, topics <-chan int) {
-	l := testport.Listen(t)
 	counts := make(chan int, 100)
 	s := remoting.NewServer(remoting.Options{Handler: func(r *remoting.Request) {
 		answer := &remoting.Command{}
@@ -25,9 +24,7 @@ func countingServer(t *testing.T, config string) (address string, topics <-chan 
 		}
 		_ = r.Ticket().Answer(answer)
 	}})
-	go func() { _ = s.Serve(l) }() // until Close
-	t.Cleanup(s.Close)
-	return l.Addr().String(), counts
+	return brokertest.Serve(t, s), counts
 }
 
 func TestBrokerWithManyTopicsRegistersOnlyChangedOnes(t *testing.T) {

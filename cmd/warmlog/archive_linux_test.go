@@ -4,9 +4,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/s3test"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -38,9 +40,7 @@ func archivingBroker(dir, location string) []string {
 // sendOrder sends a message to queue 0 of orders, and returns its offset.
 func sendOrder(t *testing.T, conn *remoting.Conn, body string) string {
 	t.Helper()
-	answer := call(t, conn, remoting.SendMessageV2, body, "b orders", "c TBW102", "e 0", "f 0", "g 1", "h 0")
-	offset, _ := answer.Fields.Get("queueOffset")
-	return offset
+	return brokertest.Field(brokertest.Succeed(t, conn, brokertest.Send("orders", 0, body)), "queueOffset")
 }
 
 // wantFirstOrder waits until a broker delivers offset 0 of queue 0 of orders.
@@ -48,10 +48,7 @@ func wantFirstOrder(t *testing.T, at servingJSON) {
 	t.Helper()
 	conn := dial(t, at.Address)
 	answer := waitfor.State(t, "the first message", func() (*remoting.Command, bool) {
-		pull := longPoll(0)
-		pull.Fields.Set("topic", "orders")
-		a, err := conn.Call(t.Context(), pull)
-		storetest.Must(t, err)
+		a := brokertest.Ask(t, conn, brokertest.LongPoll("g", "orders", 0, 0, 20*time.Second))
 		return a, a.Code == remoting.Success || a.Code == remoting.PullOffsetMoved
 	})
 	if v, err := message.Decode(answer.Body); err != nil || v.QueueOffset() != 0 {
@@ -78,11 +75,10 @@ func TestBrokerIsArchivedInS3AndRestored(t *testing.T) {
 
 	lost := t.TempDir()
 	p, _, conn := serve(lost)
-	call(t, conn, remoting.UpdateAndCreateTopic, "", "topic orders", "readQueueNums 3", "writeQueueNums 3", "perm 6")
+	brokertest.Succeed(t, conn, brokertest.CreateTopic("orders", 3))
 	call(t, conn, remoting.UpdateAndCreateGroup, `{"groupName":"billing","retryMaxTimes":7}`)
 	sendOrder(t, conn, "one")
-	position := []string{"consumerGroup billing", "topic orders", "queueId 0"}
-	call(t, conn, remoting.UpdateConsumerOffset, "", append(position, "commitOffset 1")...)
+	brokertest.Succeed(t, conn, brokertest.Commit("billing", "orders", 0, 1))
 	p.stop() // saves the tables
 	p, broker, conn := serve(lost)
 	sendOrder(t, conn, "two")
@@ -124,7 +120,7 @@ func TestBrokerIsArchivedInS3AndRestored(t *testing.T) {
 	}
 	p, broker, conn = serve(dir)
 	wantFirstOrder(t, broker)
-	committed, _ := call(t, conn, remoting.QueryConsumerOffset, "", position...).Fields.Get("offset")
+	committed, _ := brokertest.Succeed(t, conn, brokertest.Committed("billing", "orders", 0)).Fields.Get("offset")
 	if next := sendOrder(t, conn, "three"); next != "2" || committed != "1" {
 		t.Errorf("the queue continues at %s, and the group at %s", next, committed)
 	}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net"
 	"os"
@@ -10,8 +9,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/testport"
@@ -27,33 +28,15 @@ func startBroker(t *testing.T, args ...string) (p *process, address string) {
 	return p, lines[servingJSON](t, p.line())[0].Address
 }
 
-// command makes a request; each field is its name and value.
-func command(code int32, body []byte, fields ...string) *remoting.Command {
-	cmd := &remoting.Command{Code: code, Body: body}
-	for _, f := range fields {
-		name, value, _ := strings.Cut(f, " ")
-		cmd.Fields.Set(name, value)
-	}
-	return cmd
-}
-
 func longPoll(queue int) *remoting.Command {
-	return command(remoting.PullMessage, nil, "consumerGroup g", "topic TBW102", "queueId "+strconv.Itoa(queue), "queueOffset 0", "maxMsgNums 32",
-		"sysFlag 6", "commitOffset 0", "suspendTimeoutMillis 20000", "subscription *")
+	return brokertest.LongPoll("g", "TBW102", queue, 0, 20*time.Second)
 }
 
 // runtimeInfo returns a counter of the broker.
 func runtimeInfo(t *testing.T, conn *remoting.Conn, name string) (n int64) {
 	t.Helper()
-	a, err := conn.Call(context.Background(), command(remoting.GetBrokerRuntimeInfo, nil))
-	if err != nil {
-		t.Fatal(err)
-	}
-	var info struct{ Table map[string]string }
-	if err := json.Unmarshal(a.Body, &info); err != nil {
-		t.Fatal(err)
-	}
-	n, _ = strconv.ParseInt(info.Table[name], 10, 64)
+	n, err := brokertest.Figure(call(t, conn, remoting.GetBrokerRuntimeInfo, ""), name)
+	storetest.Must(t, err)
 	return n
 }
 
@@ -72,15 +55,7 @@ func memoryOf(t *testing.T, p *process) int64 {
 	return kib << 10
 }
 
-func dial(t *testing.T, address string) *remoting.Conn {
-	t.Helper()
-	conn, err := remoting.Dial(context.Background(), address, remoting.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { conn.Close() })
-	return conn
-}
+var dial = brokertest.Dial
 
 // A waiting consumer costs a broker at most 26 KiB. WARMLOG_HELD is the number of consumers.
 func TestMemoryOfLongPolls(t *testing.T) {
@@ -125,12 +100,14 @@ func TestMemoryUnderUntrustedClients(t *testing.T) {
 	client := dial(t, address)
 	before := memoryOf(t, p)
 	oneWay := func(c *remoting.Command) []byte { c.Flag = 2; return remoting.Append(nil, c) }
-	half := remoting.Append(nil, command(remoting.SendMessage, make([]byte, 15<<20)))
+	members := strings.Repeat(brokertest.BatchMember("", 0), 60_000)
+	half := remoting.Append(nil, brokertest.Request(remoting.SendMessage, string(make([]byte, 15<<20))))
 	for name, frame := range map[string][]byte{
 		"incomplete frames": half[:len(half)-1],
 		"long polls":        oneWay(longPoll(0)),
-		"searches":          oneWay(command(remoting.QueryMessage, make([]byte, 1<<20), "topic T", "key none", "maxNum 64", "beginTimestamp 0", "endTimestamp 9223372036854775807")),
-		"empty batches":     remoting.Append(nil, command(remoting.SendBatchMessage, []byte(strings.Repeat("\x00\x00\x00\x16"+strings.Repeat("\x00", 18), 60_000)), "b T", "c TBW102", "e 0", "f 0", "g 1", "h 0")),
+		"searches": oneWay(brokertest.Request(remoting.QueryMessage, string(make([]byte, 1<<20)),
+			"topic", "T", "key", "none", "maxNum", 64, "beginTimestamp", 0, "endTimestamp", "9223372036854775807")),
+		"empty batches": remoting.Append(nil, brokertest.SendBatch("T", 0, members)),
 	} {
 		t.Run(name, func(t *testing.T) {
 			var group sync.WaitGroup
@@ -156,10 +133,7 @@ func TestMemoryUnderUntrustedClients(t *testing.T) {
 			}
 			goal := runtimeInfo(t, client, "connectionsFull") + 5
 			waitfor.AtLeast(t, "connections that are closed as full", goal, func() int64 {
-				send := command(remoting.SendMessageV2, make([]byte, 1000), "b T", "c TBW102", "e 0", "f 0", "g 1", "h 0")
-				if a, err := client.Call(context.Background(), send); err != nil || a.Code != remoting.Success {
-					t.Fatalf("another client gets %v %v", a, err)
-				}
+				brokertest.Succeed(t, client, brokertest.Send("T", 0, string(make([]byte, 1000))))
 				if now := memoryOf(t, p); now > before+4*maxMemory {
 					t.Fatalf("%d bytes of memory, %d before", now, before)
 				}
@@ -172,8 +146,7 @@ func TestMemoryUnderUntrustedClients(t *testing.T) {
 func TestMemoryIsRaisedForTheLargestMessage(t *testing.T) {
 	t.Parallel()
 	p, address := startBroker(t, "--max-memory=1m", "--max-message-size=2m", "--segment-size=4m")
-	send := command(remoting.SendMessageV2, make([]byte, 2<<20), "b T", "c TBW102", "e 0", "f 0", "g 1", "h 0",
-		"i TIMER_DELAY_SEC\x011\x02")
+	send := brokertest.Send("T", 0, string(make([]byte, 2<<20)), "i", "TIMER_DELAY_SEC\x011\x02")
 	ask(t, servingJSON{Address: address}, send)
 	if p.stop(); strings.Count(p.err.String(), "--max-memory") != 1 {
 		t.Errorf("the log has no single warning:\n%s", p.err.String())

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/testport"
 )
@@ -27,13 +28,9 @@ func wantRefused(t *testing.T, wantCode int, want string, args ...string) {
 }
 
 // call sends a request that must succeed.
-func call(t *testing.T, conn *remoting.Conn, code int32, body string, fields ...string) *remoting.Command {
+func call(t *testing.T, conn *remoting.Conn, code int32, body string, fields ...any) *remoting.Command {
 	t.Helper()
-	a, err := conn.Call(t.Context(), command(code, []byte(body), fields...))
-	if err != nil || a.Code != remoting.Success {
-		t.Fatalf("request %d: %+v, %v", code, a, err)
-	}
-	return a
+	return brokertest.Succeed(t, conn, brokertest.Request(code, body, fields...))
 }
 
 // brokerCommands has a line for each command that works at a broker.
@@ -44,11 +41,7 @@ var brokerCommands = []string{
 
 // serveWith returns the address of a server with a handler.
 func serveWith(t *testing.T, handler func(*remoting.Request)) string {
-	l := testport.Listen(t)
-	server := remoting.NewServer(remoting.Options{Handler: handler})
-	t.Cleanup(server.Close)
-	go func() { _ = server.Serve(l) }() // until Close
-	return l.Addr().String()
+	return brokertest.Serve(t, remoting.NewServer(remoting.Options{Handler: handler}))
 }
 
 func TestCommandsFailAtAServerThatIsNoBroker(t *testing.T) {
@@ -135,11 +128,11 @@ func TestCommandsNeedTheirPermissions(t *testing.T) {
 	defer admin.close()
 	call(t, admin.conn, remoting.UpdateAndCreateGroup, `{"groupName":"billing"}`)
 	user := func(name, actions string, resources ...string) string {
-		call(t, admin.conn, remoting.CreateUser, `{"password":"secret"}`, "username "+name)
+		call(t, admin.conn, remoting.CreateUser, `{"password":"secret"}`, "username", name)
 		for _, r := range resources {
 			body := fmt.Sprintf(`{"policies":[{"entries":[{"decision":"Allow","actions":[%q],"resource":%q}]}]}`,
 				actions, r)
-			call(t, admin.conn, remoting.CreateACL, body, "subject User:"+name)
+			call(t, admin.conn, remoting.CreateACL, body, "subject", "User:"+name)
 		}
 		return writeLogin(t, name+":secret")
 	}

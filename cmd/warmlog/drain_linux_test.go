@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/etcdtest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -61,10 +62,7 @@ func TestServeForwardsUntilASecondSignal(t *testing.T) {
 	}
 	conn := dial(t, at.Address)
 	waitfor.Equal(t, "the code of a send", remoting.Success, func() int32 {
-		a, err := conn.Call(t.Context(),
-			command(remoting.SendMessageV2, []byte("x"), "b Orders", "c TBW102", "e 0", "f 0", "g 1", "h 0"))
-		storetest.Must(t, err)
-		return a.Code
+		return brokertest.Ask(t, conn, brokertest.Send("Orders", 0, "x")).Code
 	})
 	former.signal(syscall.SIGINT)
 	former.exit(exitSignal + int(syscall.SIGINT))

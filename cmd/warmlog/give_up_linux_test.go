@@ -6,6 +6,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/store/sources"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
@@ -18,12 +19,12 @@ func TestGiveUpSaysWhatIsLostAndNeedsForce(t *testing.T) {
 	storetest.Must(t, err)
 	defer conn.Close()
 	for range 30 {
-		call(t, conn, remoting.SendMessage, strings.Repeat("x", 100<<10), "producerGroup p", "topic orders", "flag 0",
-			"defaultTopic TBW102", "defaultTopicQueueNums 1", "queueId 0", "sysFlag 0", "bornTimestamp 1")
+		call(t, conn, remoting.SendMessage, strings.Repeat("x", 100<<10), "producerGroup", "p", "topic", "orders",
+			"defaultTopic", "TBW102", "defaultTopicQueueNums", 1, "queueId", 0, "sysFlag", 0, "bornTimestamp", 1,
+			"flag", 0)
 	}
 	call(t, conn, remoting.UpdateAndCreateGroup, `{"groupName":"billing"}`)
-	call(t, conn, remoting.UpdateConsumerOffset, "",
-		"consumerGroup billing", "topic orders", "queueId 0", "commitOffset 3")
+	brokertest.Succeed(t, conn, brokertest.Commit("billing", "orders", 0, 3))
 	call(t, conn, remoting.DeleteExpiredCommitLog, "")
 	awaitStatus(t, first, `\nsource +broker-1\n`)
 	wantRefused(t, exitFailed, "is connected", at(first.Address, "give-up broker-1 --force")...)

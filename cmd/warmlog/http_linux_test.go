@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
@@ -46,20 +47,14 @@ func TestServeHTTP(t *testing.T) {
 		})
 	}
 	conn := dial(t, master.Address)
-	ask := func(code int32, body string, fields ...string) string {
-		t.Helper()
-		a, err := conn.Call(t.Context(), command(code, []byte(body), fields...))
-		if err != nil || a.Code != remoting.Success {
-			t.Fatalf("request %d: %+v %v", code, a, err)
-		}
-		return string(a.Body)
-	}
 	for range 5 {
-		ask(remoting.SendMessageV2, strings.Repeat("x", 2000), "b Orders", "c TBW102", "e 0", "f 0", "g 1", "h 0")
+		brokertest.Succeed(t, conn, brokertest.Send("Orders", 0, strings.Repeat("x", 2000)))
 	}
-	ask(remoting.HeartBeat, `{"clientID":"c","consumerDataSet":[{"groupName":"billing","subscriptionDataSet":[{"topic":"Orders","subString":"*"}]}]}`)
-	ask(remoting.PullMessage, "", "consumerGroup billing", "topic Orders", "queueId 0", "queueOffset 1", "maxMsgNums 1", "sysFlag 5", "commitOffset 1", "subscription *")
-	ask(remoting.ConsumerSendBack, "", "group billing", "offset 0", "delayLevel -1")
+	call(t, conn, remoting.HeartBeat, `{"clientID":"c","consumerDataSet":[{"groupName":"billing",
+		"subscriptionDataSet":[{"topic":"Orders","subString":"*"}]}]}`)
+	brokertest.Succeed(t, conn, brokertest.Pull("billing", "Orders", 0, 1,
+		"maxMsgNums", 1, "sysFlag", 5, "commitOffset", 1))
+	call(t, conn, remoting.ConsumerSendBack, "", "group", "billing", "offset", 0, "delayLevel", -1)
 	text := fetch(t, master, "/metrics")
 	for _, want := range []string{
 		`rocketmq_messages_in_total{cluster="DefaultCluster",is_system="false",message_type="normal",node_id="broker-a",node_type="broker",topic="Orders"} 5`,
@@ -74,7 +69,8 @@ func TestServeHTTP(t *testing.T) {
 		}
 	}
 	waitfor.State(t, "the rates of topic and group", func() (string, bool) {
-		stats := ask(remoting.GetTopicStatsInfo, "", "topic Orders") + ask(remoting.GetConsumeStats, "", "consumerGroup billing")
+		stats := string(call(t, conn, remoting.GetTopicStatsInfo, "", "topic", "Orders").Body) +
+			string(call(t, conn, remoting.GetConsumeStats, "", "consumerGroup", "billing").Body)
 		return stats, !strings.Contains(stats, `Tps":0}`)
 	})
 	for _, path := range []string{"/", "/status.json", "/healthz", "/debug/pprof/heap"} {
@@ -97,10 +93,7 @@ func TestAnswersAndStatusPageNameFlags(t *testing.T) {
 	_, at := startWithHTTP(t, "serve", "--deduplicate=1h", "--deduplicate-memory=64KiB", "--max-message-size=10")
 	conn := dial(t, at.Address)
 	send := func(body string) string {
-		a, err := conn.Call(t.Context(), command(remoting.SendMessageV2, []byte(body),
-			"b Orders", "c TBW102", "e 0", "f 0", "g 1", "h 0", "i UNIQ_KEY\x01"+body))
-		storetest.Must(t, err)
-		return a.Remark
+		return brokertest.Ask(t, conn, brokertest.Send("Orders", 0, body, "i", "UNIQ_KEY\x01"+body)).Remark
 	}
 	if remark := send("more than ten bytes"); !strings.HasSuffix(remark, "see --max-message-size") {
 		t.Errorf("the refusal is %q", remark)

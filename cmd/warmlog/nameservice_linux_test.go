@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -22,27 +23,18 @@ func startNames(t *testing.T, args ...string) (*process, string) {
 	return p, lines[nameServiceJSON](t, p.line())[0].Address
 }
 
-// askNames sends a request on a new connection.
-func askNames(t *testing.T, address string, o remoting.Options, request *remoting.Command) *remoting.Command {
-	t.Helper()
-	conn, err := remoting.Dial(t.Context(), address, o)
-	storetest.Must(t, err)
-	defer conn.Close()
-	answer, err := conn.Call(t.Context(), request)
-	storetest.Must(t, err)
-	return answer
-}
-
 // awaitRoute waits until the route of the brokers' template topic has a text.
 func awaitRoute(t *testing.T, address string, o remoting.Options, text string) {
 	t.Helper()
 	waitfor.Text(t, "the route", text, func() string {
-		return string(askNames(t, address, o, command(remoting.GetRouteByTopic, nil, "topic TBW102")).Body)
+		request := brokertest.Request(remoting.GetRouteByTopic, "", "topic", "TBW102")
+		return string(brokertest.AskAt(t, address, o, request).Body)
 	})
 }
 
 func orderTemplateTopic() *remoting.Command {
-	return command(remoting.PutKVConfig, nil, "namespace ORDER_TOPIC_CONFIG", "key TBW102", "value broker-a:3")
+	return brokertest.Request(remoting.PutKVConfig, "",
+		"namespace", "ORDER_TOPIC_CONFIG", "key", "TBW102", "value", "broker-a:3")
 }
 
 func TestNameServiceHasBrokersAndOrderedTopicsAfterRestart(t *testing.T) {
@@ -51,7 +43,7 @@ func TestNameServiceHasBrokersAndOrderedTopicsAfterRestart(t *testing.T) {
 	names, at := startNames(t, flags...)
 	_, broker := startBroker(t, "--name-service=", "--namesrv", at)
 	awaitRoute(t, at, remoting.Options{}, broker)
-	if answer := askNames(t, at, remoting.Options{}, orderTemplateTopic()); answer.Code != remoting.Success {
+	if answer := brokertest.AskAt(t, at, remoting.Options{}, orderTemplateTopic()); answer.Code != remoting.Success {
 		t.Fatal(answer.Remark)
 	}
 	names.stop()
@@ -81,7 +73,8 @@ func TestNameServiceWithTLSAndAccessControl(t *testing.T) {
 		{trust, remoting.Credentials{}, remoting.NoPermission, "not signed"},
 		{trust, root, remoting.Success, ""},
 	} {
-		answer := askNames(t, at, remoting.Options{TLS: c.tls, Credentials: c.credentials}, orderTemplateTopic())
+		o := remoting.Options{TLS: c.tls, Credentials: c.credentials}
+		answer := brokertest.AskAt(t, at, o, orderTemplateTopic())
 		if answer.Code != c.code || !strings.Contains(answer.Remark, c.remark) {
 			t.Errorf("code %d, %q; want %d, %q", answer.Code, answer.Remark, c.code, c.remark)
 		}
@@ -95,9 +88,9 @@ func TestNameServiceWithTLSAndAccessControl(t *testing.T) {
 func TestNameServiceLimitsItsClients(t *testing.T) {
 	t.Parallel()
 	names, at := startNames(t, "--max-connections", "1")
-	_, err := dial(t, at).Call(t.Context(), command(remoting.GetBrokerClusterInfo, nil))
+	_, err := dial(t, at).Call(t.Context(), brokertest.Request(remoting.GetBrokerClusterInfo, ""))
 	storetest.Must(t, err)
-	if _, err := dial(t, at).Call(t.Context(), command(remoting.GetBrokerClusterInfo, nil)); err == nil {
+	if _, err := dial(t, at).Call(t.Context(), brokertest.Request(remoting.GetBrokerClusterInfo, "")); err == nil {
 		t.Error("a second connection is served")
 	}
 	names.reports("too many connections")

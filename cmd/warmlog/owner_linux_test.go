@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
@@ -77,16 +78,15 @@ func TestCommandsOfRootKeepTheOwnerOfTheStore(t *testing.T) {
 		},
 		"killed broker": func(t *testing.T, dir string) {
 			p, address := startBroker(t, "--dir", dir)
-			create := command(remoting.UpdateAndCreateTopic, nil,
-				"topic new", "readQueueNums 1", "writeQueueNums 1", "perm 6")
-			if answer := askNames(t, address, remoting.Options{}, create); answer.Code != remoting.Success {
+			create := brokertest.CreateTopic("new", 1)
+			if answer := brokertest.AskAt(t, address, remoting.Options{}, create); answer.Code != remoting.Success {
 				t.Fatal(answer.Remark)
 			}
 			p.kill()
 		},
 		"name service": func(t *testing.T, dir string) {
 			p, address := startNames(t, "--dir", dir)
-			answer := askNames(t, address, remoting.Options{}, orderTemplateTopic())
+			answer := brokertest.AskAt(t, address, remoting.Options{}, orderTemplateTopic())
 			if answer.Code != remoting.Success {
 				t.Fatal(answer.Remark)
 			}

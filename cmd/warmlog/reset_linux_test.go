@@ -7,27 +7,25 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
-	"github.com/warmlog/warmlog/message"
 )
 
 // popAll pops the messages of queue 0 of orders for the group shipping, acknowledges some, and returns their offsets.
 func popAll(t *testing.T, conn *remoting.Conn, acknowledged int) (offsets []int64) {
 	t.Helper()
-	target := []string{"consumerGroup shipping", "topic orders", "queueId 0"}
-	a := call(t, conn, remoting.PopMessage, "", append(target, "maxMsgNums 32", "invisibleTime 3600000")...)
-	revive, _ := a.Fields.Get("reviveQid")
-	for b := a.Body; len(b) > 0; {
-		v, err := message.Decode(b)
-		storetest.Must(t, err)
-		offsets, b = append(offsets, v.QueueOffset()), b[v.Size():]
+	target := []any{"consumerGroup", "shipping", "topic", "orders", "queueId", 0}
+	a := call(t, conn, remoting.PopMessage, "", append(target, "maxMsgNums", 32, "invisibleTime", 3600000)...)
+	for _, v := range brokertest.Records(t, a.Body) {
+		offsets = append(offsets, v.QueueOffset())
 	}
 	for _, offset := range offsets[:acknowledged] {
-		receipt := []string{fmt.Sprint("offset ", offset), "extraInfo 0 0 0 " + revive}
+		receipt := []any{"offset", offset, "extraInfo", "0 0 0 " + brokertest.Field(a, "reviveQid")}
 		call(t, conn, remoting.AckMessage, "", slices.Concat(target, receipt)...)
 	}
 	return offsets
@@ -43,8 +41,7 @@ func brokerWithOrders(t *testing.T, dir string) (p *process, address string, thi
 	store.Close()
 	third = lines[messageJSON](t, good(t, "cat", dir))[3].StoreTimestamp
 	p, address = startBroker(t, "--dir", dir, "--retention", "0")
-	call(t, dial(t, address), remoting.UpdateAndCreateTopic, "", "topic orders", "readQueueNums 2", "writeQueueNums 2",
-		"perm 6")
+	brokertest.Succeed(t, dial(t, address), brokertest.CreateTopic("orders", 2))
 	return p, address, third
 }
 
@@ -66,9 +63,7 @@ func TestResetMovesGroupsThatPullOrPop(t *testing.T) {
 	wantText(t, good(t, reset("billing", "now")...), "group    topic   queue  former offset  offset  lag\n"+
 		"billing  orders  0      0              5       0\n"+"billing  orders  1      0              0       0\n")
 	call(t, conn, remoting.HeartBeat, `{"clientID":"a","consumerDataSet":[{"groupName":"billing"}]}`)
-	poll, err := conn.Start(command(remoting.PullMessage, nil, "consumerGroup billing", "topic orders", "queueId 0",
-		"queueOffset 5", "maxMsgNums 32", "sysFlag 6", "commitOffset 0", "suspendTimeoutMillis 20000",
-		"subscription *"))
+	poll, err := conn.Start(brokertest.LongPoll("billing", "orders", 0, 5, 20*time.Second))
 	storetest.Must(t, err)
 	waitfor.Equal(t, "long polls", 1, func() int64 { return runtimeInfo(t, conn, "heldPulls") })
 	good(t, reset("billing", third)...)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
@@ -22,7 +23,7 @@ func TestChangeOutlastsAnotherReadingOfTheSameFile(t *testing.T) {
 	p.reports("RocketMQ cannot parse it")
 	p.reports("a comment or quotes")
 
-	answer := ask(t, at, command(remoting.UpdateBrokerConfig, []byte("diskSpaceWarningLevelRatio=99")))
+	answer := ask(t, at, brokertest.Request(remoting.UpdateBrokerConfig, "diskSpaceWarningLevelRatio=99"))
 	if !strings.Contains(answer.Remark, "between 35 and 90") {
 		t.Errorf("the remark is %q", answer.Remark)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/broker/config"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
@@ -30,18 +31,14 @@ func serveFile(t *testing.T, path string, args ...string) (*process, servingJSON
 
 func ask(t *testing.T, at servingJSON, request *remoting.Command) *remoting.Command {
 	t.Helper()
-	answer, err := dial(t, at.Address).Call(t.Context(), request)
-	if err != nil || answer.Code != remoting.Success {
-		t.Fatalf("request %d: %+v, %v", request.Code, answer, err)
-	}
-	return answer
+	return brokertest.Succeed(t, dial(t, at.Address), request)
 }
 
 func wantSettings(t *testing.T, at servingJSON, text string) {
 	t.Helper()
 	want, err := config.Parse([]byte(text))
 	storetest.Must(t, err)
-	got, err := config.Parse(ask(t, at, command(remoting.GetBrokerConfig, nil)).Body)
+	got, err := config.Parse(ask(t, at, brokertest.Request(remoting.GetBrokerConfig, "")).Body)
 	storetest.Must(t, err)
 	for _, p := range want {
 		if got.Get(p.Key) != p.Value {
@@ -67,9 +64,9 @@ func TestServeWithFile(t *testing.T) {
 	path := writeConfig(t, onFreePorts+settings+"\nsendMessageThreadPoolNums=4\ndeleteWhen=04")
 	p, at := serveFile(t, path)
 	wantSettings(t, at, settings)
-	ask(t, at, command(remoting.SendMessage, make([]byte, 20<<20), "topic Shop", "queueId 0", "sysFlag 0",
-		"bornTimestamp 1", "flag 0"))
-	ask(t, at, command(remoting.UpdateBrokerConfig, []byte("fileReservedTime=1\nbrokerPermission=4")))
+	ask(t, at, brokertest.Request(remoting.SendMessage, string(make([]byte, 20<<20)),
+		"topic", "Shop", "queueId", 0, "sysFlag", 0, "bornTimestamp", 1, "flag", 0))
+	ask(t, at, brokertest.Request(remoting.UpdateBrokerConfig, "fileReservedTime=1\nbrokerPermission=4"))
 	p.stop()
 	if log := p.err.String(); strings.Count(log, "sendMessageThreadPoolNums") != 1 ||
 		!strings.Contains(log, `"keys":"sendMessageThreadPoolNums deleteWhen"`) {
@@ -105,7 +102,7 @@ func TestRetentionOfAdoptedStoreFromFileAndAtRunTime(t *testing.T) {
 	if !strings.Contains(fetch(t, at, "/status.json"), notice) {
 		t.Error("the page has no notice")
 	}
-	ask(t, at, command(remoting.UpdateBrokerConfig, []byte("fileReservedTime=900000")))
+	ask(t, at, brokertest.Request(remoting.UpdateBrokerConfig, "fileReservedTime=900000"))
 	if strings.Contains(fetch(t, at, "/status.json"), notice) {
 		t.Error("the page still has the notice")
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/broker/groupstate"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -66,7 +67,7 @@ func TestFailOverWithTheTool(t *testing.T) {
 		t.Errorf("after the lowering: %+v", s)
 	}
 	awaitStatus(t, second, `state +accepts messages\n`)
-	call(t, dial(t, second.Address), remoting.SendMessageV2, "x", "b orders", "c TBW102", "e 0", "f 0", "g 1", "h 0")
+	brokertest.Succeed(t, dial(t, second.Address), brokertest.Send("orders", 0, "x"))
 }
 
 func TestPromotePrintsTheStateOnceTheOthersFollow(t *testing.T) {
@@ -98,10 +99,9 @@ func TestLagsAtASlaveWithoutAMasterAreUnknown(t *testing.T) {
 	_, second := serveMember(t, t.TempDir(), "--broker-id", "1", "--master-ha", first.HA)
 	awaitStatus(t, first, `accepts messages`)
 	conn := dial(t, first.Address)
-	call(t, conn, remoting.SendMessageV2, "x", "b orders", "c TBW102", "e 0", "f 0", "g 1", "h 0")
+	brokertest.Succeed(t, conn, brokertest.Send("orders", 0, "x"))
 	call(t, conn, remoting.UpdateAndCreateGroup, `{"groupName":"billing"}`)
-	call(t, conn, remoting.UpdateConsumerOffset, "",
-		"consumerGroup billing", "topic orders", "queueId 0", "commitOffset 1")
+	brokertest.Succeed(t, conn, brokertest.Commit("billing", "orders", 0, 1))
 	awaitLags := func(line, want string) {
 		t.Helper()
 		waitfor.State(t, want, func() (string, bool) {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 )
 
 // words returns a text with single spaces between its words.
@@ -45,10 +46,9 @@ func TestTopicsAreCreatedChangedAndDeleted(t *testing.T) {
 	}
 
 	conn := dial(t, address)
-	call(t, conn, remoting.UpdateAndCreateTopic, "", "topic orders", "readQueueNums 2", "writeQueueNums 2", "perm 6",
-		"order true", "attributes +message.type=FIFO")
+	brokertest.Succeed(t, conn, brokertest.CreateTopic("orders", 2, "order", true, "attributes", "+message.type=FIFO"))
 	want("change orders --queues 1 --force --retention 0 --access read-only", head+" orders 1 read-only -")
-	stored := string(call(t, conn, remoting.GetTopicConfig, "", "topic orders").Body)
+	stored := string(call(t, conn, remoting.GetTopicConfig, "", "topic", "orders").Body)
 	for _, part := range []string{`{"message.type":"FIFO"}`, `"order":true`, `"perm":4`, `"readQueueNums":1`} {
 		if !strings.Contains(stored, part) {
 			t.Errorf("no %s in %s", part, stored)
@@ -96,7 +96,7 @@ func TestGroupIsDeletedWithOffsetsAndRetries(t *testing.T) {
 	if code != exitGood || out != "deleted group billing\n" || !strings.Contains(errOut, "%DLQ%billing") {
 		t.Errorf("exit %d, %s%s", code, out, errOut)
 	}
-	call(t, conn, remoting.DeleteGroup, "", "groupName audit") // leaves the offsets
+	call(t, conn, remoting.DeleteGroup, "", "groupName", "audit") // leaves the offsets
 	good(t, at(address, "groups delete audit")...)
 	left := good(t, at(address, "groups list")...) + good(t, at(address, "topics")...) +
 		string(call(t, conn, remoting.GetAllConsumerOffset, "").Body)

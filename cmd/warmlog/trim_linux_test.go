@@ -1,13 +1,13 @@
 package main
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
@@ -70,10 +70,7 @@ func TestTrimWithASlave(t *testing.T) {
 	conn := dial(t, atMaster.Address)
 	awaitSend := func(topic string, queue int, code int32) {
 		waitfor.Equal(t, "the code of a send", code, func() int32 {
-			a, err := conn.Call(t.Context(), command(remoting.SendMessageV2, []byte("x"),
-				"b "+topic, "c TBW102", "d 2", fmt.Sprint("e ", queue), "f 0", "g 1", "h 0"))
-			storetest.Must(t, err)
-			return a.Code
+			return brokertest.Ask(t, conn, brokertest.Send(topic, queue, "x", "d", 2)).Code
 		})
 	}
 	for i := range 6 {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
@@ -152,12 +152,7 @@ func (g *votingGroup) send(to *machine) {
 	waitfor.Success(g.t, "the acknowledgement of "+body, func() error {
 		ctx, cancel := context.WithTimeout(g.t.Context(), time.Minute)
 		defer cancel()
-		answer, err := conn.Call(ctx,
-			command(remoting.SendMessageV2, []byte(body), "b Orders", "c TBW102", "e 0", "f 0", "g 1", "h 0"))
-		if err == nil && answer.Code != remoting.Success {
-			return fmt.Errorf("code %d: %s", answer.Code, answer.Remark)
-		}
-		return err
+		return brokertest.Err(conn.Call(ctx, brokertest.Send("Orders", 0, body)))
 	})
 	g.sent = append(g.sent, body)
 }

@@ -42,7 +42,7 @@ func TestConsumerOfADeadMasterReadsAtTheSlaveAndReturns(t *testing.T) {
 	resume := consumer.pause()
 	lines = append(lines, c.send("unread", 5, 95)...) // more than the waiting pull can take
 	slave.follows(master)
-	master.kill()
+	master.Kill()
 
 	resume()
 	consumer.receives(lines)
@@ -106,7 +106,7 @@ func testForcedPromotion(t *testing.T, paused bool) {
 	if paused { // until the new master has other messages at the consumer's offset
 		resume = consumer.pause()
 	}
-	a.kill()
+	a.Kill()
 
 	b.restart(t)
 	b.request("POST", "/promote", "force=1")
@@ -208,7 +208,7 @@ func TestBadRequestsAreRejected(t *testing.T) {
 		{"consume", "-nodes", s.address, "-topic", ".."},
 	} {
 		client := start(t, args...)
-		if code := client.exitCode(); code != 1 || !strings.Contains(client.text(), "topic") {
+		if code := client.exitCode(); code != 1 || !strings.Contains(client.Log.String(), "topic") {
 			t.Errorf("%q exits with %d", args, code)
 		}
 	}

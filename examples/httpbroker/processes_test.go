@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"net/url"
@@ -10,12 +9,12 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/testport"
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/node"
 )
@@ -39,51 +38,28 @@ func TestMain(m *testing.M) {
 
 // process is a run of the program.
 type process struct {
-	t    *testing.T
-	cmd  *exec.Cmd
-	wait func() error
-
-	mu     sync.Mutex
-	output bytes.Buffer // of both streams; guarded by mu
+	*testproc.Process
+	t *testing.T
 }
 
 // start runs the program until the test ends.
 func start(t *testing.T, args ...string) *process {
-	p := &process{t: t, cmd: exec.Command(os.Args[0], args...)}
-	p.cmd.Env = append(os.Environ(), "HTTPBROKER_MAIN=1", "GORACE=halt_on_error=1 atexit_sleep_ms=0")
-	p.cmd.Stdout, p.cmd.Stderr = p, p
-	must(t, p.cmd.Start())
-	p.wait = sync.OnceValue(p.cmd.Wait)
+	cmd := exec.Command(os.Args[0], args...)
+	cmd.Env = append(os.Environ(), "HTTPBROKER_MAIN=1", "GORACE=halt_on_error=1 atexit_sleep_ms=0")
+	p := &process{testproc.Launch(t, cmd), t}
 	t.Cleanup(func() {
-		p.kill()
-		if text := p.text(); t.Failed() || strings.Contains(text, "DATA RACE") {
+		p.Kill()
+		if text := p.Log.String(); t.Failed() || strings.Contains(text, "DATA RACE") {
 			t.Errorf("the output of %.40q:\n%s", args[:min(len(args), 7)], messageLine.ReplaceAllString(text, "$1 "))
 		}
 	})
 	return p
 }
 
-func (p *process) Write(b []byte) (int, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.output.Write(b)
-}
-
-func (p *process) text() string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.output.String()
-}
-
-func (p *process) kill() {
-	_ = p.cmd.Process.Kill() // it may have ended
-	_ = p.wait()
-}
-
 func (p *process) exitCode() int {
 	p.t.Helper()
-	waitfor.Return(p.t, "the end of the process", func() { _ = p.wait() })
-	return p.cmd.ProcessState.ExitCode()
+	_ = p.Wait() // the error is the exit code
+	return p.Cmd.ProcessState.ExitCode()
 }
 
 func (p *process) succeeds() {
@@ -95,15 +71,15 @@ func (p *process) succeeds() {
 
 func (p *process) stop() {
 	p.t.Helper()
-	must(p.t, p.cmd.Process.Signal(syscall.SIGTERM))
+	p.Signal(syscall.SIGTERM)
 	p.succeeds()
 }
 
 // pause returns when the process stands still.
 func (p *process) pause() (resume func()) {
 	p.t.Helper()
-	waitfor.Pause(p.t, p.cmd.Process)
-	return func() { must(p.t, p.cmd.Process.Signal(syscall.SIGCONT)) }
+	waitfor.Pause(p.t, p.Cmd.Process)
+	return func() { p.Signal(syscall.SIGCONT) }
 }
 
 var (
@@ -114,7 +90,7 @@ var (
 
 // printed returns the values in the lines of one kind.
 func (p *process) printed(line *regexp.Regexp) (values []string) {
-	for _, match := range line.FindAllStringSubmatch(p.text(), -1) {
+	for _, match := range line.FindAllStringSubmatch(p.Log.String(), -1) {
 		values = append(values, match[1])
 	}
 	return values
@@ -145,7 +121,7 @@ func (p *process) receives(want ...[]string) {
 	p.t.Helper()
 	all := slices.Concat(want...)
 	waitfor.State(p.t, fmt.Sprint(len(all), " messages"), func() (int, bool) {
-		got := messageLine.FindAllString(p.text(), -1)
+		got := messageLine.FindAllString(p.Log.String(), -1)
 		for i, line := range got {
 			if i >= len(all) || line != all[i] {
 				p.t.Fatalf("message %d of %d is %.40q, want %.40q", i, len(all), line, all[min(i, len(all)-1)])
@@ -171,7 +147,7 @@ func startServer(t *testing.T, args ...string) *server {
 
 func (s *server) restart(t *testing.T) {
 	s.process = start(t, s.args...)
-	waitfor.Text(t, "the start of the server", "listening on "+s.address, s.text)
+	waitfor.Text(t, "the start of the server", "listening on "+s.address, s.Log.String)
 }
 
 // request sends a request about the topic and the group, and returns the answer.

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -42,7 +43,7 @@ func (c *cluster) newClient(name string) *client {
 }
 
 // call sends a request and waits for the answer up to the client's limit. It closes a connection with an error.
-func (k *client) call(address string, code int32, body string, fields ...any) (*remoting.Command, error) {
+func (k *client) call(address string, request *remoting.Command) (*remoting.Command, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), cmp.Or(k.limit, timeout))
 	defer cancel()
 	conn := k.conns[address]
@@ -53,11 +54,8 @@ func (k *client) call(address string, code int32, body string, fields ...any) (*
 		}
 		k.conns[address] = conn
 	}
-	cmd := &remoting.Command{Code: code, Language: remoting.Go, Version: remoting.Version, Body: []byte(body)}
-	for i := 0; i < len(fields); i += 2 {
-		cmd.Fields.Set(fields[i].(string), fmt.Sprint(fields[i+1]))
-	}
-	answer, err := conn.Call(ctx, cmd)
+	request.Language = remoting.Go
+	answer, err := conn.Call(ctx, request)
 	if err != nil {
 		conn.Close()
 		delete(k.conns, address)
@@ -74,7 +72,8 @@ func (k *client) close() {
 
 // route asks a name server for the brokers of the topic. After an error the next one is asked.
 func (k *client) route() error {
-	answer, err := k.call(k.names[0], remoting.GetRouteByTopic, "", "topic", topic, "acceptStandardJsonOnly", true)
+	request := brokertest.Request(remoting.GetRouteByTopic, "", "topic", topic, "acceptStandardJsonOnly", true)
+	answer, err := k.call(k.names[0], request)
 	err = succeeds(answer, err)
 	var route struct {
 		BrokerDatas []struct {
@@ -101,15 +100,13 @@ func (k *client) route() error {
 func (k *client) send(address string, number, queue int, size int) event {
 	e := event{kind: send, node: address, number: number, place: place{queue: queue}, outcome: unknown}
 	body := fmt.Sprint(number, " ", strings.Repeat("x", size))
-	answer, err := k.call(address, remoting.SendMessageV2, body, "a", "producers", "b", topic, "c", "TBW102", "d", queues, "e", queue, "f", 0,
-		"g", time.Now().UnixMilli(), "h", 0, "i", "", "j", 0, "k", false)
+	answer, err := k.call(address, brokertest.Send(topic, queue, body, "d", queues, "g", time.Now().UnixMilli()))
 	switch {
 	case err != nil:
 		e.text = err.Error()
 	case answer.Code == remoting.Success:
 		e.outcome, e.offset = acknowledged, field(answer, "queueOffset")
-		id, _ := answer.Fields.Get("msgId")
-		e.node, e.physical = placeOf(id)
+		e.node, e.physical = placeOf(brokertest.Field(answer, "msgId"))
 	case answer.Code == remoting.SystemBusy || answer.Code == remoting.ServiceNotAvailable:
 		e.outcome, e.text = refused, answer.Remark
 	default:
@@ -140,8 +137,7 @@ type pulled struct {
 
 // pull receives messages from a queue offset on, without waiting for new ones.
 func (k *client) pull(address string, queue int, offset int64) (p pulled, err error) {
-	a, err := k.call(address, remoting.PullMessage, "", "consumerGroup", group, "topic", topic, "queueId", queue, "queueOffset", offset,
-		"maxMsgNums", 32, "sysFlag", 4, "commitOffset", 0, "suspendTimeoutMillis", 0, "subscription", "*", "subVersion", 0)
+	a, err := k.call(address, brokertest.Pull(group, topic, queue, offset))
 	if err != nil {
 		return p, err
 	}
@@ -167,7 +163,7 @@ func (k *client) pull(address string, queue int, offset int64) (p pulled, err er
 
 // progress returns the offset that a node has for the consumer, 0 if it has none.
 func (k *client) progress(address string, queue int) (int64, error) {
-	a, err := k.call(address, remoting.QueryConsumerOffset, "", "consumerGroup", group, "topic", topic, "queueId", queue)
+	a, err := k.call(address, brokertest.Committed(group, topic, queue))
 	switch {
 	case err != nil:
 		return 0, err
@@ -180,27 +176,17 @@ func (k *client) progress(address string, queue int) (int64, error) {
 }
 
 func (k *client) commit(address string, queue int, offset int64) error {
-	return succeeds(k.call(address, remoting.UpdateConsumerOffset, "", "consumerGroup", group, "topic", topic, "queueId", queue, "commitOffset", offset))
+	return succeeds(k.call(address, brokertest.Commit(group, topic, queue, offset)))
 }
 
 // heartbeat makes the consumer known to a broker.
 func (k *client) heartbeat(address string) error {
 	body := fmt.Sprintf(`{"clientID":%q,"consumerDataSet":[{"consumeFromWhere":"CONSUME_FROM_FIRST_OFFSET","consumeType":"CONSUME_PASSIVELY","groupName":%q,`+
 		`"messageModel":"CLUSTERING","subscriptionDataSet":[{"expressionType":"TAG","subString":"*","subVersion":1,"topic":%q}]}],"producerDataSet":[]}`, k.name, group, topic)
-	return succeeds(k.call(address, remoting.HeartBeat, body))
+	return succeeds(k.call(address, brokertest.Request(remoting.HeartBeat, body)))
 }
 
-func (k *client) createTopic(address, name string, queues int) error {
-	return succeeds(k.call(address, remoting.UpdateAndCreateTopic, "", "topic", name, "readQueueNums", queues, "writeQueueNums", queues, "perm", 6))
-}
-
-// succeeds returns an error for an answer with another code than Success.
-func succeeds(a *remoting.Command, err error) error {
-	if err == nil && a.Code != remoting.Success {
-		err = fmt.Errorf("code %d: %s", a.Code, a.Remark)
-	}
-	return err
-}
+var succeeds = brokertest.Err
 
 // The archive is a topic that has one message and one consumer group, and is not used afterwards.
 const (
@@ -210,22 +196,23 @@ const (
 )
 
 func (k *client) archive(address string) error {
-	if err := k.createTopic(address, archiveTopic, archiveQueues); err != nil {
-		return err
+	settings := fmt.Sprintf(`{"groupName":%q,"consumeEnable":true}`, archiveGroup)
+	for _, request := range []*remoting.Command{
+		brokertest.CreateTopic(archiveTopic, archiveQueues),
+		brokertest.Send(archiveTopic, 2, "x", "d", 1),
+		brokertest.Request(remoting.UpdateAndCreateGroup, settings),
+		brokertest.Commit(archiveGroup, archiveTopic, 2, 1),
+	} {
+		if err := succeeds(k.call(address, request)); err != nil {
+			return err
+		}
 	}
-	if err := succeeds(k.call(address, remoting.SendMessageV2, "x", "a", "producers", "b", archiveTopic, "c", "TBW102", "d", 1, "e", 2, "f", 0,
-		"g", 0, "h", 0, "i", "", "j", 0, "k", false)); err != nil {
-		return err
-	}
-	if err := succeeds(k.call(address, remoting.UpdateAndCreateGroup, fmt.Sprintf(`{"groupName":%q,"consumeEnable":true}`, archiveGroup))); err != nil {
-		return err
-	}
-	return succeeds(k.call(address, remoting.UpdateConsumerOffset, "", "consumerGroup", archiveGroup, "topic", archiveTopic, "queueId", 2, "commitOffset", 1))
+	return nil
 }
 
 // archived returns what a node lacks of the archive.
 func (k *client) archived(address string) error {
-	a, err := k.call(address, remoting.GetTopicConfig, "", "topic", archiveTopic)
+	a, err := k.call(address, brokertest.Request(remoting.GetTopicConfig, "", "topic", archiveTopic))
 	if err := succeeds(a, err); err != nil {
 		return err
 	}
@@ -233,7 +220,7 @@ func (k *client) archived(address string) error {
 	if err := json.Unmarshal(a.Body, &config); err != nil || config.ReadQueueNums != archiveQueues {
 		return fmt.Errorf("%s has the configuration %s, %w", archiveTopic, a.Body, err)
 	}
-	a, err = k.call(address, remoting.QueryConsumerOffset, "", "consumerGroup", archiveGroup, "topic", archiveTopic, "queueId", 2, "setZeroIfNotFound", false)
+	a, err = k.call(address, brokertest.Committed(archiveGroup, archiveTopic, 2, "setZeroIfNotFound", false))
 	if err := succeeds(a, err); err != nil {
 		return err
 	}
@@ -251,27 +238,18 @@ type state struct {
 }
 
 func (k *client) state(address string) (s state, err error) {
-	a, err := k.call(address, remoting.GetBrokerRuntimeInfo, "")
+	a, err := k.call(address, brokertest.Request(remoting.GetBrokerRuntimeInfo, ""))
 	if err != nil {
 		return s, err
 	}
-	var info struct{ Table map[string]string }
-	if err := json.Unmarshal(a.Body, &info); err != nil {
-		return s, err
-	}
-	number := func(name string) (n int64) {
-		n, one := strconv.ParseInt(info.Table[name], 10, 64)
-		if one != nil {
-			err = fmt.Errorf("runtime info has no number %s: %w", name, one)
-		}
-		return n
-	}
-	return state{number("brokerId") == 0, number("logEpoch"), number("commitLogMaxOffset")}, err
+	id, idErr := brokertest.Figure(a, "brokerId")
+	epoch, epochErr := brokertest.Figure(a, "logEpoch")
+	end, endErr := brokertest.Figure(a, "commitLogMaxOffset")
+	return state{id == 0, epoch, end}, cmp.Or(idErr, epochErr, endErr)
 }
 
 func field(c *remoting.Command, name string) int64 {
-	text, _ := c.Fields.Get(name)
-	n, err := strconv.ParseInt(text, 10, 64)
+	n, err := strconv.ParseInt(brokertest.Field(c, name), 10, 64)
 	if err != nil {
 		return -1
 	}

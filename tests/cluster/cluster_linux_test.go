@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	tables "github.com/warmlog/warmlog/progress"
@@ -167,7 +168,7 @@ func (c *cluster) startNodes() {
 	waitfor.Success(c.t, "the topics are created", func() error {
 		leader, err := c.leader()
 		if err == nil {
-			err = c.operator.createTopic(leader.address(), topic, queues)
+			err = succeeds(c.operator.call(leader.address(), brokertest.CreateTopic(topic, queues)))
 		}
 		if err == nil {
 			err = c.operator.archive(leader.address())

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -94,7 +95,7 @@ func (c *cluster) force(n *node) {
 			}
 		}
 		c.history.fault("%s is promoted by force", n.name)
-		return succeeds(k.call(n.address(), remoting.UpdateBrokerConfig, "brokerId=0,force\n"))
+		return succeeds(k.call(n.address(), brokertest.Request(remoting.UpdateBrokerConfig, "brokerId=0,force\n")))
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -38,7 +39,7 @@ func (c *cluster) promote(n *node) error {
 	defer k.close()
 	c.history.fault("%s is promoted", n.name)
 	k.limit = 20 * time.Second
-	err := succeeds(k.call(n.address(), remoting.UpdateBrokerConfig, "brokerId=0\n"))
+	err := succeeds(k.call(n.address(), brokertest.Request(remoting.UpdateBrokerConfig, "brokerId=0\n")))
 	c.history.fault("the promotion of %s returns: %v", n.name, err)
 	return err
 }
@@ -228,8 +229,7 @@ func TestSilentNameServerDelaysNoTopic(t *testing.T) {
 	var delayed []time.Duration
 	for i := range topics {
 		began := time.Now()
-		a, err := c.operator.call(c.nodes[0].address(), remoting.SendMessageV2, "x", "a", "producers", "b", fmt.Sprint("New", i), "c", "TBW102", "d", 1,
-			"e", 0, "f", 0, "g", 0, "h", 0, "i", "", "j", 0, "k", false)
+		a, err := c.operator.call(c.nodes[0].address(), brokertest.Send(fmt.Sprint("New", i), 0, "x", "d", 1))
 		if took := time.Since(began); took > timeout/2 {
 			delayed = append(delayed, took)
 		} else {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -249,7 +250,7 @@ func (c *cluster) accepts(more int64) {
 func (c *cluster) consumed() error {
 	for queue := range queues {
 		for _, n := range c.nodes {
-			a, err := c.operator.call(n.address(), remoting.GetMaxOffset, "", "topic", topic, "queueId", queue)
+			a, err := c.operator.call(n.address(), brokertest.QueueEnd(topic, queue))
 			if err != nil {
 				return fmt.Errorf("%s: %w", n.name, err)
 			}
@@ -269,7 +270,7 @@ func (c *cluster) consumed() error {
 func (c *cluster) contents(n *node) (contents, error) {
 	all := contents{n.name, map[int][]int{}}
 	for queue := range queues {
-		a, err := c.operator.call(n.address(), remoting.GetMaxOffset, "", "topic", topic, "queueId", queue)
+		a, err := c.operator.call(n.address(), brokertest.QueueEnd(topic, queue))
 		if err := succeeds(a, err); err != nil {
 			return all, fmt.Errorf("%s: %w", n.name, err)
 		}

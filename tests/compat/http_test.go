@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
@@ -149,41 +150,20 @@ type client struct {
 // connect returns a client until the end of the test.
 func (s serving) connect() client {
 	s.t.Helper()
-	conn, err := remoting.Dial(s.t.Context(), s.Address, remoting.Options{})
-	storetest.Must(s.t, err)
-	s.t.Cleanup(func() { _ = conn.Close() }) // the broker is killed next
-	return client{s.t, conn}
-}
-
-// try sends a request. Each field is a name, a space and a value.
-func (c client) try(code int32, body string, fields ...string) *remoting.Command {
-	c.t.Helper()
-	request := &remoting.Command{Code: code, Body: []byte(body)}
-	for _, field := range fields {
-		name, value, _ := strings.Cut(field, " ")
-		request.Fields.Set(name, value)
-	}
-	response, err := c.conn.Call(c.t.Context(), request)
-	storetest.Must(c.t, err)
-	return response
+	return client{s.t, brokertest.Dial(s.t, s.Address)}
 }
 
 // call sends a request that must succeed.
-func (c client) call(code int32, body string, fields ...string) {
+func (c client) call(request *remoting.Command) {
 	c.t.Helper()
-	if response := c.try(code, body, fields...); response.Code != remoting.Success {
-		c.t.Fatalf("request %d: %+v", code, response)
-	}
+	brokertest.Succeed(c.t, c.conn, request)
 }
-
-// toOrders are the fields of a send to queue 0 of the topic Orders.
-var toOrders = []string{"b Orders", "c TBW102", "e 0", "f 0", "g 1", "h 0"}
 
 // awaitFirstSend repeats a send until the master has its slave.
 func (c client) awaitFirstSend() {
 	c.t.Helper()
 	storetest.Await(c.t, "a message that the slave confirms", func() bool {
-		return c.try(remoting.SendMessageV2, "first", toOrders...).Code == remoting.Success
+		return brokertest.Ask(c.t, c.conn, brokertest.Send("Orders", 0, "first")).Code == remoting.Success
 	})
 }
 
@@ -198,12 +178,11 @@ func TestMetricsAreKept(t *testing.T) {
 	current := facts{}
 	addMetrics(current, "slave", slave.request("GET /metrics").body)
 
-	c.call(remoting.HeartBeat, `{"clientID":"c","consumerDataSet":[{"groupName":"billing",
-		"subscriptionDataSet":[{"topic":"Orders","subString":"*"}]}]}`)
-	c.call(remoting.PullMessage, "", "consumerGroup billing", "topic Orders", "queueId 0", "queueOffset 0",
-		"maxMsgNums 1", "sysFlag 5", "commitOffset 0", "subscription *")
+	c.call(brokertest.Request(remoting.HeartBeat, `{"clientID":"c","consumerDataSet":[{"groupName":"billing",
+		"subscriptionDataSet":[{"topic":"Orders","subString":"*"}]}]}`))
+	c.call(brokertest.Pull("billing", "Orders", 0, 0, "maxMsgNums", 1, "sysFlag", 5))
 	for range 5 { // each takes a segment, so that the log exceeds its limit with unread messages
-		c.call(remoting.SendMessageV2, strings.Repeat("x", 60000), toOrders...)
+		c.call(brokertest.Send("Orders", 0, strings.Repeat("x", 60000)))
 	}
 	storetest.Await(t, "a condition in /healthz", func() bool {
 		return strings.Count(master.request("GET /healthz").body, "\n") > 1

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/testport"
 )
@@ -174,8 +175,8 @@ func (o *outputs) operation() {
 	slave := serve(o.t, "--broker-id", "1", "--master-ha", master.HA)
 	c := master.connect()
 	c.awaitFirstSend()
-	c.call(remoting.UpdateAndCreateGroup, `{"groupName":"billing"}`)
-	c.call(remoting.UpdateConsumerOffset, "", "consumerGroup billing", "topic Orders", "queueId 0", "commitOffset 0")
+	c.call(brokertest.Request(remoting.UpdateAndCreateGroup, `{"groupName":"billing"}`))
+	c.call(brokertest.Commit("billing", "Orders", 0, 0))
 	o.run(stdout, 0, "status", "--broker", master.Address)
 	o.run(stdout, 0, "status", "--broker", slave.Address)
 	o.run(stdout, 0, "lags", "--broker", master.Address)
@@ -192,7 +193,7 @@ func (o *outputs) administration() {
 	o.run(stdout, 0, "topics create", "orders", at, "--queues", "1", "--retention", "30d")
 	o.run(stdout, 0, "topics change", "orders", at, "--queues", "2")
 	o.run(stdout, 0, "send", at, "--topic", "orders", "--body", "first")
-	b.connect().call(remoting.UpdateAndCreateGroup, `{"groupName":"billing"}`)
+	b.connect().call(brokertest.Request(remoting.UpdateAndCreateGroup, `{"groupName":"billing"}`))
 	for _, command := range []string{"topics", "topics list", "groups", "groups list"} {
 		o.run(stdout, 0, command, at)
 	}
@@ -248,9 +249,9 @@ func (o *outputs) lostSlave() {
 	at, c := "--broker="+master.Address, master.connect()
 	c.awaitFirstSend()
 	for range 30 {
-		c.call(remoting.SendMessageV2, strings.Repeat("x", 60000), toOrders...)
+		c.call(brokertest.Send("Orders", 0, strings.Repeat("x", 60000)))
 	}
-	c.call(remoting.DeleteExpiredCommitLog, "")
+	c.call(brokertest.Request(remoting.DeleteExpiredCommitLog, ""))
 	awaitOutput(o.t, "\nsource ", "status", at)
 	start(o.t, nil, "in-sync", "0", at).wait(0)
 	slave.kill()

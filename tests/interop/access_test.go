@@ -18,6 +18,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/producer"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -36,19 +37,17 @@ func newSecuredNode(t *testing.T, flags ...string) securedNode {
 }
 
 // ask sends a request as the administrator, over TLS.
-func (n securedNode) ask(code int32, body string, fields ...any) *remoting.Command {
+func (n securedNode) ask(request *remoting.Command) *remoting.Command {
 	n.Helper()
 	o := remoting.Options{Credentials: administrator, TLS: &tls.Config{InsecureSkipVerify: true}}
-	return askWith(n, o, n.address, command(code, body, fields...))
+	return brokertest.AskAt(n, n.address, o, request)
 }
 
 // addUser creates a user with the password "of-NAME", or adds to its entries, which are like "Pub Sub Topic:T".
 func (n securedNode) addUser(name, kind string, entries ...string) {
 	n.Helper()
 	change := func(code int32, body string, fields ...any) {
-		if a := n.ask(code, body, fields...); a.Code != remoting.Success {
-			n.Fatal(a.Remark)
-		}
+		must(n, brokertest.Err(n.ask(brokertest.Request(code, body, fields...)), nil))
 	}
 	change(remoting.CreateUser, fmt.Sprintf(`{"password":"of-%s","userType":%q}`, name, kind), "username", name)
 	for _, entry := range entries {
@@ -67,16 +66,14 @@ func TestPermissionsOfRepliesAndTraces(t *testing.T) {
 	n := newSecuredNode(t)
 	n.start()
 	waitfor.Equal(t, "the answer to the new topic", remoting.Success, func() int32 {
-		return n.ask(remoting.UpdateAndCreateTopic, "", "topic", "Questions", "readQueueNums", 1, "writeQueueNums", 1,
-			"perm", 6).Code
+		return n.ask(brokertest.CreateTopic("Questions", 1)).Code
 	})
 	const traces = "Pub Topic:RMQ_SYS_TRACE_TOPIC"
 	n.addUser("asker", "Normal", "Pub Topic:Questions", traces)
 	n.addUser("expert", "Normal", "Sub Topic:Questions", "Sub Group:experts", "Pub Topic:DefaultCluster_REPLY_TOPIC",
 		traces)
 	hasTraces := func() bool {
-		stored := string(n.ask(remoting.PullMessage, "", "consumerGroup", "tracer", "topic", "RMQ_SYS_TRACE_TOPIC",
-			"queueId", 0, "queueOffset", 0, "maxMsgNums", 1000, "sysFlag", 4, "subscription", "*").Body)
+		stored := string(n.ask(brokertest.Pull("tracer", "RMQ_SYS_TRACE_TOPIC", 0, 0, "maxMsgNums", 1000)).Body)
 		return strings.Contains(stored, "Pub\x01") && strings.Contains(stored, "SubAfter\x01")
 	}
 	java(t, "securedRequest", "asker", "of-asker", n.names, "expert", "of-expert")

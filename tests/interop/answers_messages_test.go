@@ -1,17 +1,17 @@
 package interop
 
 import (
-	"encoding/binary"
 	"fmt"
 	"strings"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 )
 
 // aMessage returns the fields of SEND_MESSAGE_V2, which have short names.
 func aMessage(topic string, queue int, properties ...string) []any {
 	return []any{"a", "producers", "b", topic, "c", "TBW102", "d", "4", "e", queue, "f", 0, "g", 1700000000000, "h", 0,
-		"i", props(properties...), "j", "0", "k", "false", "m", "false"}
+		"i", brokertest.Properties(properties...), "j", "0", "k", "false", "m", "false"}
 }
 
 // longNames maps the short names to those of SEND_MESSAGE.
@@ -26,30 +26,12 @@ func long(fields []any) []any {
 	return all
 }
 
-// props encodes properties, given as names and values in turn.
-func props(list ...string) string {
-	var s strings.Builder
-	for i := 0; i < len(list); i += 2 {
-		s.WriteString(list[i] + "\x01" + list[i+1] + "\x02")
-	}
-	return s.String()
-}
-
-// aBatch encodes the body of a batch like MessageDecoder.encodeMessage.
-func aBatch(bodies ...string) string {
-	var b []byte
-	be := binary.BigEndian
+// aBatch encodes the body of a batch.
+func aBatch(bodies ...string) (members string) {
 	for i, body := range bodies {
-		p := props("UNIQ_KEY", fmt.Sprint("BATCH", i), "TAGS", "in")
-		b = be.AppendUint32(b, uint32(4+4+4+4+4+len(body)+2+len(p)))
-		b = append(b, make([]byte, 8)...)
-		b = be.AppendUint32(b, 7)
-		b = be.AppendUint32(b, uint32(len(body)))
-		b = append(b, body...)
-		b = be.AppendUint16(b, uint16(len(p)))
-		b = append(b, p...)
+		members += brokertest.BatchMember(body, 7, "UNIQ_KEY", fmt.Sprint("BATCH", i), "TAGS", "in")
 	}
-	return string(b)
+	return members
 }
 
 func sendQuestions() (s script) {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -131,7 +132,7 @@ func (b *asked) answer(q *question) (a *remoting.Command) {
 			fields[i] = p.of(b)
 		}
 	}
-	cmd := command(q.code, q.body, fields...)
+	cmd := brokertest.Request(q.code, q.body, fields...)
 	cmd.Encoding = q.form
 	if q.oneWay {
 		must(b, b.conn(q.by).SendOneWay(cmd))

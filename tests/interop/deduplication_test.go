@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
@@ -97,14 +98,7 @@ func TestRetriesOfJavaClient(t *testing.T) {
 			relay := newLossyRelay(t, master.address)
 			master.start("--advertise", relay.address)
 			slave.start()
-			succeed := func(what, address string, code int32, body string, fields ...any) {
-				waitfor.State(t, what, func() (string, bool) {
-					a := ask(t, address, code, body, fields...)
-					return a.Remark, a.Code == remoting.Success
-				})
-			}
-			succeed("the topic", master.address, remoting.UpdateAndCreateTopic, "",
-				"topic", topic, "readQueueNums", 4, "writeQueueNums", 4, "perm", 6)
+			retry(t, master.address, brokertest.CreateTopic(topic, 4))
 			java(t, "sendEachKind", names, topic)
 			waitfor.Equal(t, "stored messages", kinds+want.before, func() int64 {
 				return holds(t, master.address, topic)
@@ -124,8 +118,8 @@ func TestRetriesOfJavaClient(t *testing.T) {
 			}()
 			waitfor.Receive(t, "the master's last answer", answered)
 			master.kill()
-			succeed("the promotion", slave.address, remoting.UpdateBrokerConfig, "brokerId=0\n")
-			succeed("a master that needs no slave", slave.address, remoting.UpdateBrokerConfig, "in-sync=0\n")
+			retry(t, slave.address, brokertest.Request(remoting.UpdateBrokerConfig, "brokerId=0\n"))
+			retry(t, slave.address, brokertest.Request(remoting.UpdateBrokerConfig, "in-sync=0\n"))
 			relay.target.Store(&slave.address) // the client may have the old route
 			close(promoted)
 			must(t, waitfor.Receive(t, "the result of the retry", sent))

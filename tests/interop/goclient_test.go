@@ -17,7 +17,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/testing/testport"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -42,15 +42,7 @@ func must(t testing.TB, err error) {
 
 // named starts a name service and returns its address.
 func named(t testing.TB) string {
-	l := testport.Listen(t)
-	s := nameservice.NewServer(remoting.Options{})
-	served := make(chan error)
-	go func() { served <- s.Serve(l) }()
-	t.Cleanup(func() {
-		s.Close()
-		must(t, waitfor.Receive(t, "the end of the server", served))
-	})
-	return l.Addr().String()
+	return brokertest.Serve(t, nameservice.NewServer(remoting.Options{}))
 }
 
 // open opens a master that registers with a name service.

@@ -13,6 +13,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -30,25 +31,21 @@ func goSideOf(t testing.TB) goSide {
 // 30 s. A group that refuses messages needs its retry topic in advance for the same reason.
 func (s goSide) topic(t testing.TB, name string, queues int) {
 	t.Helper()
-	made := ask(t, s.address, remoting.UpdateAndCreateTopic, "", "topic", name, "defaultTopic", "TBW102", "readQueueNums", queues,
-		"writeQueueNums", queues, "perm", 6, "topicFilterType", "SINGLE_TAG", "topicSysFlag", 0, "order", false)
-	if made.Code != remoting.Success {
-		t.Fatal(made.Code, made.Remark)
-	}
+	made := do(t, s.address, brokertest.CreateTopic(name, queues,
+		"defaultTopic", "TBW102", "topicFilterType", "SINGLE_TAG", "topicSysFlag", 0, "order", false))
+	must(t, brokertest.Err(made, nil))
 	s.found(t, name)
 }
 
 func (s goSide) found(t testing.TB, topic string) {
 	t.Helper()
-	waitfor.Equal(t, "the answer for the route of "+topic, remoting.Success, func() int32 {
-		return ask(t, s.names, remoting.GetRouteByTopic, "", "topic", topic).Code
-	})
+	retry(t, s.names, brokertest.Request(remoting.GetRouteByTopic, "", "topic", topic))
 }
 
 // committed returns the committed offset of a group, or "".
 func (s goSide) committed(t testing.TB, group, topic string, queue int) string {
 	t.Helper()
-	return field(ask(t, s.address, remoting.QueryConsumerOffset, "", "consumerGroup", group, "topic", topic, "queueId", queue), "offset")
+	return field(do(t, s.address, brokertest.Committed(group, topic, queue)), "offset")
 }
 
 // sender returns a function that sends a message. Messages with the same sharding key go to the same queue.

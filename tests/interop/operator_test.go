@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/testing/waitfor"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 )
 
 // A broker of RocketMQ would store the requests for a promotion and for the number of slaves as settings.
@@ -14,12 +14,9 @@ func TestToolChangesNoSettingOfRocketMQ(t *testing.T) {
 	consoleOf(t)
 	t.Parallel()
 	address := realBroker(t, named(t), t.TempDir())
-	waitfor.Equal(t, "RocketMQ's first figures", remoting.Success, func() int32 { // until then it throws an exception
-		return ask(t, address, remoting.GetBrokerRuntimeInfo, "").Code
-	})
+	retry(t, address, brokertest.Request(remoting.GetBrokerRuntimeInfo, "")) // it throws until it has figures
 	ask(t, address, remoting.UpdateAndCreateGroup, `{"groupName":"clerks"}`)
-	ask(t, address, remoting.UpdateConsumerOffset, "",
-		"consumerGroup", "clerks", "topic", "TBW102", "queueId", 0, "commitOffset", 0)
+	do(t, address, brokertest.Commit("clerks", "TBW102", 0, 0))
 	for line, want := range map[string]string{
 		"promote --force": "use mqadmin", "in-sync 0": "use mqadmin",
 		"lags --group clerks": "clerks  TBW102  1       0",

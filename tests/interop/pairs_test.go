@@ -1,12 +1,11 @@
 package interop
 
 import (
-	"encoding/json"
-	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -77,10 +76,8 @@ func startRealSlave(t testing.TB) pair {
 func holds(t testing.TB, address, topic string) (n int64) {
 	t.Helper()
 	for queue := range 4 {
-		if a := ask(t, address, remoting.GetMaxOffset, "", "topic", topic, "queueId", queue); a.Code == remoting.Success {
-			end, err := strconv.ParseInt(field(a, "offset"), 10, 64)
-			must(t, err)
-			n += end
+		if a := do(t, address, brokertest.QueueEnd(topic, queue)); a.Code == remoting.Success {
+			n += brokertest.Number(t, a, "offset")
 		}
 	}
 	return n
@@ -89,9 +86,7 @@ func holds(t testing.TB, address, topic string) (n int64) {
 // delivered returns the number of messages that consumers have pulled from a broker since its start.
 func delivered(t testing.TB, address string) int {
 	t.Helper()
-	var info struct{ Table map[string]string }
-	must(t, json.Unmarshal(ask(t, address, remoting.GetBrokerRuntimeInfo, "").Body, &info))
-	n, err := strconv.Atoi(info.Table["msgGetTotalTodayNow"])
+	n, err := brokertest.Figure(ask(t, address, remoting.GetBrokerRuntimeInfo, ""), "msgGetTotalTodayNow")
 	must(t, err)
-	return n
+	return int(n)
 }

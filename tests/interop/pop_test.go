@@ -1,11 +1,11 @@
 package interop
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -21,18 +21,11 @@ func TestPopSurvivesKills(t *testing.T) {
 	consoleOf(t)
 	t.Parallel()
 	n := newNode(t, named(t))
-	succeeds := func(code int32, body string, fields ...any) (a *remoting.Command) {
-		t.Helper()
-		waitfor.Equal(t, fmt.Sprint("the answer to request ", code), remoting.Success, func() int32 {
-			a = ask(t, n.address, code, body, fields...) // a starting master refuses
-			return a.Code
-		})
-		return a
-	}
 	restart := func() {
 		n.kill()
 		n.start()
-		succeeds(remoting.Notification, "", "consumerGroup", "probe", "topic", "Popped", "queueId", 0)
+		retry(t, n.address, brokertest.Request(remoting.Notification, "",
+			"consumerGroup", "probe", "topic", "Popped", "queueId", 0))
 	}
 	step := func(command string, words ...string) string {
 		t.Helper()
@@ -55,16 +48,16 @@ func TestPopSurvivesKills(t *testing.T) {
 	progress := func(want string) {
 		t.Helper()
 		waitfor.Equal(t, "the progress", want, func() string {
-			a := succeeds(remoting.QueryConsumerOffset, "", "consumerGroup", "poppers", "topic", "Popped", "queueId", 0)
+			a := retry(t, n.address, brokertest.Committed("poppers", "Popped", 0))
 			return field(a, "offset")
 		})
 	}
 	n.start()
 	for _, body := range []string{"a", "b", "c", "d"} {
 		properties := map[string]string{"a": "POP_CK\x010 1 1 1 0 other 0 9\x02"}[body] // a consumer has forwarded it
-		succeeds(remoting.SendMessageV2, body, "a", "P", "b", "Popped", "c", "TBW102", "d", 2, "e", 0, "f", 0, "g", 1, "h", 0, "i", properties)
+		retry(t, n.address, brokertest.Send("Popped", 0, body, "d", 2, "i", properties))
 	}
-	succeeds(remoting.UpdateAndCreateGroup, `{"groupName":"poppers","retryMaxTimes":1}`)
+	retry(t, n.address, brokertest.Request(remoting.UpdateAndCreateGroup, `{"groupName":"poppers","retryMaxTimes":1}`))
 	restart()
 
 	handles := pop("3", "", "a/0 b/0 c/0")
@@ -79,7 +72,8 @@ func TestPopSurvivesKills(t *testing.T) {
 		t.Errorf("dead letters: %+v", dead)
 	}
 
-	succeeds(remoting.ResetOffset, "", "topic", "Popped", "group", "poppers", "timestamp", 0, "queueId", 0, "offset", 1)
+	retry(t, n.address, brokertest.Request(remoting.ResetOffset, "",
+		"topic", "Popped", "group", "poppers", "timestamp", 0, "queueId", 0, "offset", 1))
 	restart()
 	pop("2", "first", "b/0 c/0")
 	pop("2", "second", "")

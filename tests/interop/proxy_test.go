@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -58,11 +59,11 @@ func TestProxy(t *testing.T) {
 	n.start()
 	for topic, kind := range map[string]string{"java": "NORMAL", "node": "NORMAL", "python": "NORMAL", "fifo": "FIFO", "delay": "DELAY", "transaction": "TRANSACTION"} {
 		waitfor.True(t, "the topic is created", func() bool {
-			return n.ask(remoting.UpdateAndCreateTopic, "", "topic", topic, "readQueueNums", 2, "writeQueueNums", 2,
-				"perm", 6, "attributes", "+message.type="+kind).Code == remoting.Success
+			return n.ask(brokertest.CreateTopic(topic, 2, "attributes", "+message.type="+kind)).Code == remoting.Success
 		})
 	}
-	n.ask(remoting.UpdateAndCreateGroup, `{"groupName":"fifo","consumeMessageOrderly":true,"retryMaxTimes":1}`)
+	n.ask(brokertest.Request(remoting.UpdateAndCreateGroup,
+		`{"groupName":"fifo","consumeMessageOrderly":true,"retryMaxTimes":1}`))
 	n.addUser("proxy", "Super")
 	n.addUser("shop", "Normal", "Pub Sub Topic:*", "Sub Group:*")
 	n.addUser("visitor", "Normal", "Pub Sub Topic:other")
@@ -111,7 +112,8 @@ func TestProxy(t *testing.T) {
 				}
 			}
 			offset := func(code int32, topic string, queue int) string {
-				return field(n.ask(code, "", "consumerGroup", name, "topic", topic, "queueId", queue), "offset")
+				request := brokertest.Request(code, "", "consumerGroup", name, "topic", topic, "queueId", queue)
+				return field(n.ask(request), "offset")
 			}
 			for queue := range 2 {
 				if at, end := offset(remoting.QueryConsumerOffset, name, queue), offset(remoting.GetMaxOffset, name, queue); at != end {

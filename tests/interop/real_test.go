@@ -13,6 +13,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
@@ -207,11 +208,9 @@ func TestDelayedByRealMaster(t *testing.T) {
 		return s.State, s.Master != nil && s.Master.Connected
 	})
 	for i := range messages {
-		a := ask(t, local(port), remoting.SendMessageV2, fmt.Sprint(i), "a", "producers", "b", "Later", "c", "TBW102", "d", 4, "e", 0, "f", 0, "g", 1700000000000, "h", 0,
-			"i", fmt.Sprint("DELAY\x011\x02UNIQ_KEY\x01", i, "\x02"), "j", 0, "k", "false", "m", "false")
-		if a.Code != remoting.Success {
-			t.Fatal(a)
-		}
+		a := do(t, local(port), brokertest.Send("Later", 0, fmt.Sprint(i), "g", 1700000000000,
+			"i", fmt.Sprint("DELAY\x011\x02UNIQ_KEY\x01", i, "\x02")))
+		must(t, brokertest.Err(a, nil))
 	}
 	waitfor.Equal(t, "delayed messages at the slave", messages, func() int64 {
 		return holds(t, slave.Address(), message.ScheduleTopic)

@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -16,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -30,27 +30,13 @@ const (
 // sendLarge sends n messages to a broker, and returns the end of the last one in its log.
 func sendLarge(t *testing.T, address string, n int) (end int64) {
 	t.Helper()
-	succeeds := func(what string, request func() *remoting.Command) *remoting.Command {
-		var a *remoting.Command
-		waitfor.State(t, what, func() (string, bool) {
-			a = request()
-			return fmt.Sprintf("code %d: %s", a.Code, a.Remark), a.Code == remoting.Success
-		})
-		return a
-	}
 	var sent *remoting.Command
 	for i := range n {
 		body := strings.Repeat(fmt.Sprint(i%10), copiedBody+i)
-		sent = succeeds("an accepted message", func() *remoting.Command { // a starting master refuses
-			return ask(t, address, remoting.SendMessageV2, body,
-				"a", "producers", "b", copiedTopic, "c", "TBW102", "d", 4, "e", i%4, "f", 0, "g", 1, "h", 0)
-		})
+		sent = retry(t, address, brokertest.Send(copiedTopic, i%4, body))
 	}
-	offset, err := strconv.ParseInt(field(sent, "queueOffset"), 10, 64)
-	must(t, err)
-	pulled := succeeds("the last message", func() *remoting.Command {
-		return pull(t, address, "probe", copiedTopic, (n-1)%4, offset)
-	})
+	offset := brokertest.Number(t, sent, "queueOffset")
+	pulled := retry(t, address, brokertest.Pull("probe", copiedTopic, (n-1)%4, offset))
 	last, err := message.Decode(pulled.Body)
 	must(t, err)
 	return last.PhysicalOffset() + int64(last.Size())

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/etcdtest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
@@ -37,8 +38,7 @@ func startRecipe(t testing.TB, flags ...string) *recipe {
 	}
 	r.awaitWhole()
 	waitfor.Equal(t, "the new topic", remoting.Success, func() int32 {
-		return ask(t, r.master().address, remoting.UpdateAndCreateTopic, "",
-			"topic", loaded, "readQueueNums", 4, "writeQueueNums", 4, "perm", 6).Code
+		return do(t, r.master().address, brokertest.CreateTopic(loaded, 4)).Code
 	})
 	return r
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -125,17 +126,11 @@ func (s *scaling) startClients(refresh time.Duration) {
 
 // queuesWithProgress returns the number of queues of Orders in which a consumer group has an offset.
 func (s *scaling) queuesWithProgress(group string) (n int) {
+	o := remoting.Options{Credentials: remoting.Credentials{AccessKey: adminName, SecretKey: adminPassword}}
 	for _, master := range []string{"127.0.0.1:10911", "127.0.0.1:10931"} {
-		conn, err := remoting.Dial(s.Context(), s.address(master), remoting.Options{
-			Credentials: remoting.Credentials{AccessKey: adminName, SecretKey: adminPassword},
-		})
-		must(s, err)
-		defer conn.Close()
 		for queue := range 4 {
-			answer, err := conn.Call(s.Context(), command(remoting.QueryConsumerOffset, "",
-				"consumerGroup", group, "topic", "Orders", "queueId", queue, "setZeroIfNotFound", false))
-			must(s, err)
-			if answer.Code == remoting.Success {
+			request := brokertest.Committed(group, "Orders", queue, "setZeroIfNotFound", false)
+			if brokertest.AskAt(s, s.address(master), o, request).Code == remoting.Success {
 				n++
 			}
 		}

@@ -13,9 +13,8 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/apache/rocketmq-client-go/v2/producer"
 	"github.com/warmlog/warmlog/broker"
-	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
-	"github.com/warmlog/warmlog/message"
 )
 
 const (
@@ -96,10 +95,8 @@ func (s goSide) wantBodies(t testing.TB, topic string, want ...string) {
 	var got []string
 	for offset, end := int64(0), holds(t, s.address, topic); offset < end; {
 		a := pull(t, s.address, "auditors", topic, 0, offset)
-		for rest := a.Body; len(rest) > 0; {
-			v, err := message.Decode(rest)
-			must(t, err)
-			got, rest = append(got, string(v.Body())), rest[v.Size():]
+		for _, v := range brokertest.Records(t, a.Body) {
+			got = append(got, string(v.Body()))
 		}
 		var err error
 		offset, err = strconv.ParseInt(field(a, "nextBeginOffset"), 10, 64)
@@ -115,9 +112,7 @@ func (n *node) killAndStart() {
 	n.Helper()
 	n.kill()
 	n.start()
-	waitfor.True(n, "the broker accepts messages", func() bool {
-		return found(ask(n, n.address, remoting.SendMessageV2, "x", "b", "Started", "c", "TBW102", "e", 0, "f", 0, "g", 1, "h", 0))
-	})
+	retry(n, n.address, brokertest.Send("Started", 0, "x"))
 }
 
 func TestKillsBetweenStepsOfTransaction(t *testing.T) {

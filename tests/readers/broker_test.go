@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -13,8 +14,7 @@ import (
 
 // numberIn returns a field of an answer, or 0.
 func numberIn(answer *remoting.Command, name string) int64 {
-	text, _ := answer.Fields.Get(name)
-	n, _ := strconv.ParseInt(text, 10, 64)
+	n, _ := strconv.ParseInt(brokertest.Field(answer, name), 10, 64)
 	return n
 }
 
@@ -24,14 +24,10 @@ func (r *reading) refused(answer *remoting.Command) {
 
 // brokerPull pulls like a client: each answer names the broker for the next pull.
 func brokerPull(r *reading) {
-	const withSubscription = "4"
 	brokers := map[int64]*place{0: r.master, 1: r.slave}
 	offset, at := int64(1), r.place
 	waitfor.True(r.t, "the end of the queue", func() bool {
-		answer := at.ask(r.t, remoting.PullMessage, inQueue(fields{
-			"consumerGroup": "pullers", "queueOffset": decimal(offset), "maxMsgNums": "32",
-			"sysFlag": withSubscription, "subscription": "*",
-		}))
+		answer := brokertest.Ask(r.t, at.conn, brokertest.Pull("pullers", topic, 0, offset))
 		r.encoded(answer.Body)
 		r.lost(numberIn(answer, "lostMessages"))
 		offset, at = numberIn(answer, "nextBeginOffset"), brokers[numberIn(answer, "suggestWhichBrokerId")]
@@ -40,9 +36,9 @@ func brokerPull(r *reading) {
 }
 
 func pop(r *reading) {
-	f := inQueue(fields{"consumerGroup": r.newGroup(), "maxMsgNums": "32", "invisibleTime": "3600000"})
+	request := inQueue(remoting.PopMessage, "consumerGroup", r.newGroup(), "maxMsgNums", 32, "invisibleTime", 3600000)
 	for {
-		answer := r.ask(r.t, remoting.PopMessage, f)
+		answer := brokertest.Ask(r.t, r.conn, request)
 		if answer.Code != remoting.Success {
 			if answer.Code != remoting.PollingTimeout {
 				r.refused(answer)
@@ -56,7 +52,8 @@ func pop(r *reading) {
 // viewByID asks for each message that was ever appended.
 func viewByID(r *reading) {
 	for _, name := range r.names {
-		answer := r.ask(r.t, remoting.ViewMessageByID, fields{"offset": decimal(r.places[name].PhysicalOffset)})
+		request := brokertest.Request(remoting.ViewMessageByID, "", "offset", r.places[name].PhysicalOffset)
+		answer := brokertest.Ask(r.t, r.conn, request)
 		if r.encoded(answer.Body); answer.Code != remoting.Success {
 			r.report("no " + name)
 		}
@@ -64,9 +61,8 @@ func viewByID(r *reading) {
 }
 
 func queryByKey(r *reading) {
-	answer := r.succeed(r.t, remoting.QueryMessage, fields{
-		"topic": topic, "key": key, "maxNum": "32", "beginTimestamp": "0", "endTimestamp": decimal(math.MaxInt64),
-	})
+	answer := brokertest.Succeed(r.t, r.conn, brokertest.Request(remoting.QueryMessage, "",
+		"topic", topic, "key", key, "maxNum", 32, "beginTimestamp", 0, "endTimestamp", math.MaxInt64))
 	if r.encoded(answer.Body); answer.Remark != "" {
 		r.report("incomplete")
 	}
@@ -74,13 +70,13 @@ func queryByKey(r *reading) {
 
 func searchByTime(r *reading) {
 	for _, time := range r.times {
-		answer := r.succeed(r.t, remoting.SearchOffsetByTimestamp, inQueue(fields{"timestamp": decimal(time)}))
+		answer := brokertest.Succeed(r.t, r.conn, inQueue(remoting.SearchOffsetByTimestamp, "timestamp", time))
 		r.number(numberIn(answer, "offset"))
 	}
 }
 
 func brokerBounds(r *reading) {
-	low := r.succeed(r.t, remoting.GetMinOffset, inQueue(fields{}))
-	end := r.succeed(r.t, remoting.GetMaxOffset, inQueue(fields{}))
+	low := brokertest.Succeed(r.t, r.conn, inQueue(remoting.GetMinOffset))
+	end := brokertest.Succeed(r.t, r.conn, inQueue(remoting.GetMaxOffset))
 	r.bounds(numberIn(low, "offset"), numberIn(end, "offset"))
 }

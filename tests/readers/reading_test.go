@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
@@ -149,10 +150,7 @@ func (r *reading) items(all iter.Seq2[warmlog.Item, error]) {
 
 // encoded notes the records in the body of a broker's answer.
 func (r *reading) encoded(body []byte) {
-	for len(body) > 0 {
-		v, err := message.Decode(body)
-		must(r.t, err)
+	for _, v := range brokertest.Records(r.t, body) {
 		r.record(&v)
-		body = body[v.Size():]
 	}
 }

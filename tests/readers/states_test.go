@@ -3,7 +3,6 @@ package readers_test
 import (
 	"bytes"
 	"fmt"
-	"maps"
 	"path/filepath"
 	"strconv"
 	"testing"
@@ -16,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
@@ -102,10 +102,9 @@ func (w *world) createTopic() {
 	if !w.isBroker {
 		return
 	}
-	w.master.succeed(w.t, remoting.UpdateAndCreateTopic,
-		fields{"topic": topic, "readQueueNums": "1", "writeQueueNums": "1", "perm": "6"})
+	brokertest.Succeed(w.t, w.master.conn, brokertest.CreateTopic(topic, 1))
 	waitfor.Equal(w.t, "the topic at the slave", remoting.Success, func() int32 {
-		return w.slave.ask(w.t, remoting.GetTopicConfig, fields{"topic": topic}).Code
+		return brokertest.Ask(w.t, w.slave.conn, brokertest.Request(remoting.GetTopicConfig, "", "topic", topic)).Code
 	})
 }
 
@@ -125,9 +124,9 @@ func (w *world) beginReaders() {
 	}
 	for n := range groups {
 		if w.isBroker {
-			m.succeed(t, remoting.GetGroupConfig, fields{"group": groupName(n)}) // creates it
-			m.succeed(t, remoting.UpdateConsumerOffset,
-				inQueue(fields{"consumerGroup": groupName(n), "commitOffset": "1"}))
+			// The request for its settings creates the group.
+			brokertest.Succeed(t, m.conn, brokertest.Request(remoting.GetGroupConfig, "", "group", groupName(n)))
+			brokertest.Succeed(t, m.conn, brokertest.Commit(groupName(n), topic, 0, 1))
 			continue
 		}
 		must(t, m.node.Commit(topic, groupName(n), 0, 1))
@@ -195,7 +194,7 @@ const inBody = 88
 
 func (w *world) deleteTopic() {
 	if w.isBroker {
-		w.master.succeed(w.t, remoting.DeleteTopicInBroker, fields{"topic": topic})
+		brokertest.Succeed(w.t, w.master.conn, brokertest.Request(remoting.DeleteTopicInBroker, "", "topic", topic))
 		return
 	}
 	must(w.t, w.master.node.DeleteTopic(w.t.Context(), topic))
@@ -296,33 +295,9 @@ func (w *world) eachPlace(tool string, read func(name string, at *place)) {
 	read("reopened slave", w.slave)
 }
 
-// fields are those of a request to a broker.
-type fields map[string]string
-
-// inQueue adds topic and queue.
-func inQueue(f fields) fields {
-	maps.Copy(f, fields{"topic": topic, "queueId": "0"})
-	return f
-}
-
-func (p *place) ask(t *testing.T, code int32, f fields) *remoting.Command {
-	t.Helper()
-	request := &remoting.Command{Code: code, Version: remoting.Version}
-	for name, value := range f {
-		request.Fields.Set(name, value)
-	}
-	answer, err := p.conn.Call(t.Context(), request)
-	must(t, err)
-	return answer
-}
-
-func (p *place) succeed(t *testing.T, code int32, f fields) *remoting.Command {
-	t.Helper()
-	answer := p.ask(t, code, f)
-	if answer.Code != remoting.Success {
-		t.Fatalf("request %d: code %d: %s", code, answer.Code, answer.Remark)
-	}
-	return answer
+// inQueue returns a request for the queue of the tests.
+func inQueue(code int32, fields ...any) *remoting.Command {
+	return brokertest.Request(code, "", append(fields, "topic", topic, "queueId", 0)...)
 }
 
 func decimal(n int64) string { return fmt.Sprint(n) }

@@ -2,7 +2,6 @@ package upgrade_test
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"strconv"
@@ -11,6 +10,8 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -35,13 +36,8 @@ type client struct {
 
 func (n *node) client() client { return client{t: n.t, address: n.address()} }
 
-// refusal is an answer with another code than Success.
-type refusal struct{ *remoting.Command }
-
-func (r refusal) Error() string { return fmt.Sprintf("code %d: %s", r.Code, r.Remark) }
-
 func request(code int32, body string, f fields) *remoting.Command {
-	cmd := &remoting.Command{Code: code, Language: remoting.Go, Version: remoting.Version, Body: []byte(body)}
+	cmd := brokertest.Request(code, body)
 	for name, value := range f {
 		cmd.Fields.Set(name, value)
 	}
@@ -51,11 +47,9 @@ func request(code int32, body string, f fields) *remoting.Command {
 func call(ctx context.Context, conn *remoting.Conn, cmd *remoting.Command) (*remoting.Command, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
+	cmd.Language = remoting.Go
 	answer, err := conn.Call(ctx, cmd)
-	if err == nil && answer.Code != remoting.Success {
-		err = refusal{answer}
-	}
-	return answer, err
+	return answer, brokertest.Err(answer, err)
 }
 
 func (c client) try(cmd *remoting.Command) (*remoting.Command, error) {
@@ -91,18 +85,12 @@ func (c client) retry(cmd *remoting.Command) (answer *remoting.Command) {
 func send(topic string, id int32, body string, properties fields) *remoting.Command {
 	var text strings.Builder
 	for name, value := range (fields{"KEYS": body, "UNIQ_KEY": body}).with(properties) {
-		text.WriteString(name + "\x01" + value + "\x02")
+		text.WriteString(brokertest.Properties(name, value))
 	}
-	return request(remoting.SendMessageV2, body, fields{
-		"a": "shop", "b": topic, "c": "TBW102", "d": "4", "e": itoa(int64(id)), "f": "0", "g": "1", "h": "0",
-		"i": text.String(), "j": "0",
-	})
+	return brokertest.Send(topic, int(id), body, "i", text.String())
 }
 
-func field(answer *remoting.Command, name string) string {
-	text, _ := answer.Fields.Get(name)
-	return text
-}
+var field = brokertest.Field
 
 func progressOf(group, topic string) fields {
 	return fields{"consumerGroup": group, "topic": topic, "queueId": "0"}
@@ -111,15 +99,14 @@ func progressOf(group, topic string) fields {
 func (c client) commit(group, topic string, offset int64) {
 	c.t.Helper()
 	c.ask(request(remoting.UpdateAndCreateGroup, fmt.Sprintf(`{"groupName":%q,"consumeEnable":true}`, group), nil))
-	progress := progressOf(group, topic).with(fields{"commitOffset": itoa(offset)})
-	c.ask(request(remoting.UpdateConsumerOffset, "", progress))
+	c.ask(brokertest.Commit(group, topic, 0, offset))
 }
 
 // awaitProgress waits until a group has an offset in queue 0 of a topic.
 func (c client) awaitProgress(group, topic string, offset int64) {
 	c.t.Helper()
 	waitfor.Equal(c.t, "the progress at "+c.address, itoa(offset), func() string {
-		answer, err := c.try(request(remoting.QueryConsumerOffset, "", progressOf(group, topic)))
+		answer, err := c.try(brokertest.Committed(group, topic, 0))
 		if err != nil {
 			return err.Error()
 		}
@@ -130,13 +117,7 @@ func (c client) awaitProgress(group, topic string, offset int64) {
 // logEnd returns the physical offset up to which the consumers of a broker see the log.
 func (c client) logEnd() int64 {
 	c.t.Helper()
-	var info struct {
-		Table struct {
-			End int64 `json:"commitLogMaxOffset,string"`
-		}
-	}
-	if err := json.Unmarshal(c.ask(request(remoting.GetBrokerRuntimeInfo, "", nil)).Body, &info); err != nil {
-		c.t.Fatal(err)
-	}
-	return info.Table.End
+	end, err := brokertest.Figure(c.ask(request(remoting.GetBrokerRuntimeInfo, "", nil)), "commitLogMaxOffset")
+	storetest.Must(c.t, err)
+	return end
 }

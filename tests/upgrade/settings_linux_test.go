@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -19,10 +20,7 @@ func passSettings(t *testing.T, old release) {
 	a, b := newMember(t, 0), newMember(t, 1)
 	a.flags = append(a.flags, "--replica", b.ha())
 	b.flags = append(b.flags, "--replica", a.ha(), "--master-ha", a.ha())
-	setQueues := func(n *node, topic, queues string) {
-		f := fields{"topic": topic, "readQueueNums": queues, "writeQueueNums": queues, "perm": "6"}
-		n.client().retry(request(remoting.UpdateAndCreateTopic, "", f))
-	}
+	setQueues := func(n *node, topic string, queues int) { n.client().retry(brokertest.CreateTopic(topic, queues)) }
 	deleteTopic := func(n *node, topic string) {
 		n.client().retry(request(remoting.DeleteTopicInBroker, "", fields{"topic": topic}))
 	}
@@ -42,15 +40,15 @@ func passSettings(t *testing.T, old release) {
 	a.start(today)
 	b.start(old)
 	for _, topic := range []string{"Changed", "Early", "Late"} {
-		setQueues(a, topic, "3")
+		setQueues(a, topic, 3)
 	}
 	deleteTopic(a, "Early")
 	await(b, "Late", `"writeQueueNums":3`)
 	await(b, "Early", deleted)
 
 	b.promote()
-	setQueues(b, "Changed", "5")
-	setQueues(b, "Early", "7")
+	setQueues(b, "Changed", 5)
+	setQueues(b, "Early", 7)
 	deleteTopic(b, "Late")
 	await(a, "Late", deleted)
 	b.stop()

@@ -4,14 +4,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/base/tasks"
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -30,9 +29,7 @@ func TestMessageAtASlaveOfRelease05CanBeSentBack(t *testing.T) {
 	master.start(today, "--retention-bytes", "1MiB", "--in-sync", "1")
 	slave.start(release05, "--master-ha", master.ha())
 	c := master.client()
-	id := field(c.retry(send("Orders", 0, "old", nil)), "msgId")
-	physical, err := strconv.ParseInt(id[len(id)-16:], 16, 64)
-	storetest.Must(t, err)
+	physical := brokertest.OffsetOf(t, c.retry(send("Orders", 0, "old", nil)))
 	c.pushOut()
 	query := fields{"topic": "Orders", "key": "k", "maxNum": "1", "beginTimestamp": "0", "endTimestamp": "0"}
 	waitfor.True(t, "a history", func() bool {
@@ -40,10 +37,9 @@ func TestMessageAtASlaveOfRelease05CanBeSentBack(t *testing.T) {
 		return err != nil && strings.Contains(err.Error(), "has not seen")
 	})
 
-	c.ask(request(remoting.ConsumerSendBack, "", fields{"group": "G", "offset": itoa(physical), "delayLevel": "1"}))
+	c.ask(brokertest.SendBack("G", physical, 1))
 	waitfor.True(t, "the retry", func() bool {
-		a := c.ask(request(remoting.GetMaxOffset, "", fields{"topic": "%RETRY%G", "queueId": "0"}))
-		return field(a, "offset") == "1"
+		return field(c.ask(brokertest.QueueEnd("%RETRY%G", 0)), "offset") == "1"
 	})
 }
 

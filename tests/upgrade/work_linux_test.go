@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -21,6 +20,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/etcdtest"
 	"github.com/warmlog/warmlog/internal/testing/fixtures"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -58,14 +58,11 @@ func pop() *remoting.Command {
 
 // popped returns the bodies in the answer to a pop, and the fields that acknowledge each.
 func popped(t *testing.T, answer *remoting.Command) (bodies []string, leases []fields) {
-	for b := answer.Body; len(b) > 0; {
-		v, err := message.Decode(b)
-		storetest.Must(t, err)
+	for _, v := range brokertest.Records(t, answer.Body) {
 		bodies = append(bodies, string(v.Body()))
 		leases = append(leases, progressOf("workers", "Orders").with(fields{
 			"offset": itoa(v.QueueOffset()), "extraInfo": "0 0 0 " + field(answer, "reviveQid"),
 		}))
-		b = b[v.Size():]
 	}
 	return bodies, leases
 }
@@ -73,9 +70,7 @@ func popped(t *testing.T, answer *remoting.Command) (bodies []string, leases []f
 // beginTransaction returns the fields that end the transaction.
 func beginTransaction(c client, body string) fields {
 	answer := c.ask(send("Payments", 0, body, fields{"TRAN_MSG": "true", "PGROUP": "shop"}))
-	id := field(answer, "msgId")
-	offset, err := strconv.ParseInt(id[len(id)-16:], 16, 64)
-	storetest.Must(c.t, err)
+	offset := brokertest.OffsetOf(c.t, answer)
 	return fields{
 		"producerGroup": "shop", "msgId": body, "commitLogOffset": itoa(offset),
 		"tranStateTableOffset": field(answer, "queueOffset"),
@@ -210,11 +205,9 @@ func (s *successor) commitChecked() {
 		end.Fields = append(end.Fields, r.Fields...)
 		_ = r.Conn().SendOneWay(end) // else the broker checks again
 	}
-	conn, err := remoting.Dial(s.t.Context(), s.address, remoting.Options{Credentials: admin, Handler: commit})
-	storetest.Must(s.t, err)
-	s.t.Cleanup(func() { _ = conn.Close() })
+	conn := brokertest.DialWith(s.t, s.address, remoting.Options{Credentials: admin, Handler: commit})
 	const heartbeat = `{"clientID":"producer","producerDataSet":[{"groupName":"shop"}]}`
-	_, err = call(s.t.Context(), conn, request(remoting.HeartBeat, heartbeat, nil))
+	_, err := call(s.t.Context(), conn, request(remoting.HeartBeat, heartbeat, nil))
 	storetest.Must(s.t, err)
 }
 

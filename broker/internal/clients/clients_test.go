@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/testing/testport"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -15,21 +15,14 @@ import (
 // client of that connection is notified.
 func connect(t *testing.T) (*remoting.Request, <-chan string) {
 	t.Helper()
-	l := testport.Listen(t)
 	requests := make(chan *remoting.Request, 1)
 	server := remoting.NewServer(remoting.Options{Handler: func(r *remoting.Request) { requests <- r.Keep() }})
-	go func() { _ = server.Serve(l) }()
-	t.Cleanup(server.Close)
 	notified := make(chan string, 100)
-	conn, err := remoting.Dial(t.Context(), l.Addr().String(), remoting.Options{Handler: func(r *remoting.Request) {
+	conn := brokertest.DialWith(t, brokertest.Serve(t, server), remoting.Options{Handler: func(r *remoting.Request) {
 		group, _ := r.Fields.Get("consumerGroup")
 		notified <- strings.Clone(group)
 		_ = r.Ticket().Answer(&remoting.Command{})
 	}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { conn.Close() })
 	if err := conn.SendOneWay(&remoting.Command{Code: remoting.HeartBeat}); err != nil {
 		t.Fatal(err)
 	}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/testing/testport"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
@@ -33,17 +33,12 @@ func (f *fixture) joinProducer(group string) *producer {
 		case <-t.Context().Done():
 		}
 	}})
-	l := testport.Listen(t)
-	go func() { _ = s.Serve(l) }() // until Close
-	t.Cleanup(s.Close)
-	conn, err := remoting.Dial(t.Context(), l.Addr().String(), remoting.Options{Handler: func(r *remoting.Request) {
+	conn := brokertest.DialWith(t, brokertest.Serve(t, s), remoting.Options{Handler: func(r *remoting.Request) {
 		if r.Code == remoting.CheckTransactionState {
 			v := message.ViewOf(r.Body)
 			p.checks <- string(v.Body())
 		}
 	}})
-	must(t, err)
-	t.Cleanup(func() { conn.Close() })
 	must(t, conn.SendOneWay(&remoting.Command{}))
 	p.conn = waitfor.Receive(t, "the heartbeat", joined)
 	return p
