@@ -74,7 +74,7 @@ func (n *node) kill() {
 // stop ends the process with a clean shutdown.
 func (n *node) stop() {
 	n.Helper()
-	must(n, n.input.Close())
+	_ = n.input.Close() // it is closed already if a signal has ended the process
 	must(n, n.running.Wait())
 	n.running = nil
 }
