@@ -159,7 +159,7 @@ func TestUsersAreReplicated(t *testing.T) {
 	await := func(b *broker.Broker, user string, code int32) {
 		c := login(t, b, user, "secret")
 		waitfor.Equal(t, "the answer to "+user, code, func() int32 {
-			return c.ask(remoting.GetMaxOffset, "", "topic", "T", "queueId", 0).Code
+			return c.do(brokertest.QueueEnd("T", 0)).Code
 		})
 	}
 	master, slave := start(0), start(1)

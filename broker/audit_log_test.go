@@ -10,11 +10,12 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/broker/groupstate"
 	"github.com/warmlog/warmlog/internal/broker/purge"
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // auditLog is the log of a broker, of which a test reads the administrative requests.
-type auditLog struct{ popLog }
+type auditLog struct{ testproc.Log }
 
 func (l *auditLog) logger() *slog.Logger { return slog.New(slog.NewTextHandler(l, nil)) }
 
@@ -25,13 +26,10 @@ var (
 
 // take returns the new lines without their common beginning, and with A for each address.
 func (l *auditLog) take() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
 	var lines []string
-	for _, match := range auditLine.FindAllStringSubmatch(l.text.String(), -1) {
+	for _, match := range auditLine.FindAllStringSubmatch(l.Take(), -1) {
 		lines = append(lines, strings.Replace(match[1], `" request=`, " ", 1))
 	}
-	l.text.Reset()
 	return auditAddress.ReplaceAllString(strings.TrimSpace(strings.Join(lines, "\n")), "A")
 }
 

@@ -342,12 +342,8 @@ func TestRetriedMessagesAreDelayed(t *testing.T) {
 	c := connect(t, b)
 	sent := c.send("Orders", 0, "hard")
 	id, offset := brokertest.Field(sent, "msgId"), offsetOf(t, sent)
-	if a := c.do(brokertest.SendBack("billing", offset, 1)); a.Code != remoting.Success {
-		t.Fatalf("%+v", a)
-	}
-	if a := c.do(brokertest.SendBack("billing", offset, -1)); a.Code != remoting.Success {
-		t.Fatalf("%+v", a)
-	}
+	c.succeeds(c.do(brokertest.SendBack("billing", offset, 1)))
+	c.succeeds(c.do(brokertest.SendBack("billing", offset, -1)))
 	if a := c.do(brokertest.SendBack("billing", offset, -1, "originMsgId", "another")); a.Code != remoting.SystemError {
 		t.Errorf("wrong id of the message: %+v", a)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -143,7 +144,7 @@ func TestDelayedMessagesAfterKill(t *testing.T) {
 		c.send("Orders", 0, fmt.Sprint(i), "DELAY", "9") // the highest level is used
 	}
 	waitfor.AtLeast(t, "deliveries", messages/4+1, func() int64 {
-		return field(t, c.ask(remoting.GetMaxOffset, "", "topic", "Orders", "queueId", 0), "offset")
+		return field(t, c.do(brokertest.QueueEnd("Orders", 0)), "offset")
 	})
 	kill()
 	b := open(t, o)

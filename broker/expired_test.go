@@ -10,14 +10,15 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // unevenPair is a master whose first 5 messages of Orders/0 have expired, and a slave that has them.
 type unevenPair struct {
 	atMaster, atSlave client
-	log               popLog // of the master
-	third             int64  // the store time of the message 2, which no earlier one has
+	log               testproc.Log // of the master
+	third             int64        // the store time of the message 2, which no earlier one has
 
 	old           *remoting.Command // the answer to the send of the message 1
 	master, slave *broker.Broker
@@ -127,7 +128,7 @@ func TestSkippedMessagesOfASlaveAreReported(t *testing.T) {
 	}
 	p.atMaster.pop("new")
 	for _, want := range []string{"skips messages that a slave may still have", "pops skip messages"} {
-		if got := p.log.count(want); got != 1 {
+		if got := p.log.Count(want); got != 1 {
 			t.Errorf("the log has %q %d times", want, got)
 		}
 	}

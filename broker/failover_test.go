@@ -94,9 +94,7 @@ func TestPromote(t *testing.T) {
 	follows(t, slave, master)
 	must(t, master.Close())
 
-	if a := there.ask(remoting.UpdateBrokerConfig, "brokerId=0\n"); a.Code != remoting.Success {
-		t.Fatalf("%+v", a)
-	}
+	there.succeeds(there.ask(remoting.UpdateBrokerConfig, "brokerId=0\n"))
 	g.lead(slave)
 	waitfor.State(t, "the slave as the only broker of the route", func() (string, bool) {
 		list, _ := table.Table.Brokers("Orders")

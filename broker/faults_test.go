@@ -45,9 +45,7 @@ func (c client) subscribe(group, topic, tags string, version int) {
 	c.t.Helper()
 	body := fmt.Sprintf(`{"clientID":"me","consumerDataSet":[{"consumeFromWhere":"CONSUME_FROM_LAST_OFFSET","consumeType":"CONSUME_PASSIVELY","groupName":%q,`+
 		`"messageModel":"CLUSTERING","subscriptionDataSet":[{"expressionType":"TAG","subString":%q,"subVersion":%d,"topic":%q}]}],"producerDataSet":[]}`, group, tags, version, topic)
-	if a := c.ask(remoting.HeartBeat, body); a.Code != remoting.Success {
-		c.t.Errorf("%+v", a)
-	}
+	wantCode(c.t, c.ask(remoting.HeartBeat, body), remoting.Success)
 }
 
 // Close returns while clients send, pull, and wait in long polls.
@@ -159,9 +157,7 @@ func TestRecreatedTopicStartsEmpty(t *testing.T) {
 	}
 	must(t, b.Store().Dispatch(context.Background()))
 	c.commit("billing", "Orders", 0, 20)
-	if a := c.ask(remoting.DeleteTopicInBroker, "", "topic", "Orders"); a.Code != remoting.Success {
-		t.Fatalf("%+v", a)
-	}
+	c.succeeds(c.ask(remoting.DeleteTopicInBroker, "", "topic", "Orders"))
 	if a := c.do(brokertest.Commit("billing", "Orders", 0, 20)); a.Code != remoting.TopicNotExist {
 		t.Errorf("progress in a deleted topic: %+v", a)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
@@ -27,9 +28,9 @@ func TestReturnedMessageCountsAsMemoryOfItsRequest(t *testing.T) {
 
 func TestLimitsBelowTheLargestMessageAreReported(t *testing.T) {
 	for want, o := range []remoting.Options{{}, {MaxMemory: 8 << 20}, {MaxMemory: 8 << 20, MaxFrame: 1 << 20}} {
-		var log popLog
+		var log testproc.Log
 		open(t, broker.Options{Remoting: o, Logger: slog.New(slog.NewTextHandler(&log, nil))})
-		if got := log.count("the largest messages can end their connections"); got != want {
+		if got := log.Count("the largest messages can end their connections"); got != want {
 			t.Errorf("%d warnings, want %d", got, want)
 		}
 	}

@@ -71,9 +71,7 @@ func TestSettingsSurviveKill(t *testing.T) {
 	c := connectTo(t, address)
 	set := func(code int32, body string, fields ...any) {
 		t.Helper()
-		if a := c.ask(code, body, fields...); a.Code != remoting.Success {
-			t.Fatalf("%+v", a)
-		}
+		c.succeeds(c.ask(code, body, fields...))
 	}
 	c.consumer("billing", "Orders")
 	c.send("Orders", 0, "x")
@@ -113,9 +111,7 @@ func TestRecreatedTopicAtMasterAndSlave(t *testing.T) {
 	for range 100 {
 		c.send("Orders", 0, "old")
 	}
-	if a := c.ask(remoting.DeleteTopicInBroker, "", "topic", "Orders"); a.Code != remoting.Success {
-		t.Fatalf("%+v", a)
-	}
+	c.succeeds(c.ask(remoting.DeleteTopicInBroker, "", "topic", "Orders"))
 	for range 10 {
 		c.send("Orders", 0, "new")
 	}

@@ -1,19 +1,18 @@
 package broker_test
 
 import (
-	"bytes"
 	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -70,26 +69,8 @@ func TestPopOfLargeMessagesEndsAtFourMiB(t *testing.T) {
 	}
 }
 
-// popLog is the output of a broker's logger.
-type popLog struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (l *popLog) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(b)
-}
-
-func (l *popLog) count(part string) int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return strings.Count(l.text.String(), part)
-}
-
 func TestLimitOfUnackedMessagesIsVisibleAndStopsOneQueue(t *testing.T) {
-	var log popLog
+	var log testproc.Log
 	o := broker.Options{MaxUnacked: 3, Logger: slog.New(slog.NewTextHandler(&log, nil))}
 	hours := hourClock(&o)
 	c := connect(t, open(t, o))
@@ -102,7 +83,7 @@ func TestLimitOfUnackedMessagesIsVisibleAndStopsOneQueue(t *testing.T) {
 				t.Errorf("at the limit: %+v", a)
 			}
 		}
-		if got := log.count("group=G topic=Orders queue=0 limit=3"); got != want {
+		if got := log.Count("group=G topic=Orders queue=0 limit=3"); got != want {
 			t.Errorf("%d log lines, want %d", got, want)
 		}
 		hours.Add(1)

@@ -287,9 +287,7 @@ func TestPopContinuesAfterFailOver(t *testing.T) {
 		t.Errorf("the slave answers %+v", a)
 	}
 	must(t, master.Close())
-	if a := next.ask(remoting.UpdateBrokerConfig, "brokerId=0,force"); a.Code != remoting.Success {
-		t.Fatalf("%+v", a)
-	}
+	next.succeeds(next.ask(remoting.UpdateBrokerConfig, "brokerId=0,force"))
 	next.awaitCode("a message", remoting.Success, func() *remoting.Command { return next.popAsk(remoting.PeekMessage) })
 	next.ack(handles[2])
 	next.ack(next.pop("3")...)

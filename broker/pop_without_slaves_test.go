@@ -35,9 +35,7 @@ func (c client) popInEachWay() {
 	c.ack(handles[0])
 	token := field(c.t, c.popAsk(remoting.PopMessage), "reviveQid")
 	batch := fmt.Sprintf(`{"acks":[{"c":"G","t":"Orders","q":0,"rq":%d,"so":3,"b":"AQ=="}]}`, token)
-	if a := c.ask(remoting.BatchAckMessage, batch); a.Code != remoting.Success {
-		c.t.Fatalf("%+v", a)
-	}
+	c.succeeds(c.ask(remoting.BatchAckMessage, batch))
 	c.popWant(remoting.Success, remoting.ChangeInvisibleTime, append(handles[2], "invisibleTime", 50)...)
 	c.ack(c.pop("2+", "pollTime", 60_000)...)
 	c.popWant(remoting.Success, remoting.ChangeInvisibleTime, append(handles[1], "invisibleTime", 0)...)
@@ -145,9 +143,7 @@ func TestPopsContinueWhileSlaveHangs(t *testing.T) {
 	c := connect(t, master)
 	c.sendNumbers(0, 4)
 	strict := `{"groupName":"Strict","retryMaxTimes":0,"consumeEnable":true}`
-	if a := c.ask(remoting.UpdateAndCreateGroup, strict); a.Code != remoting.Success {
-		t.Fatalf("%+v", a)
-	}
+	c.succeeds(c.ask(remoting.UpdateAndCreateGroup, strict))
 	poison := []any{"consumerGroup", "Strict", "maxMsgNums", 1}
 	c.popWant(remoting.Success, remoting.ChangeInvisibleTime,
 		append(c.pop("0", poison...)[0], "consumerGroup", "Strict", "invisibleTime", 0)...)

@@ -31,9 +31,7 @@ func (c client) read(group string, offset int64) (all []string) {
 func (c client) sendNumbers(from, to int) {
 	c.t.Helper()
 	for _, body := range numbers(from, to) {
-		if a := c.send("Orders", 0, body); a.Code != remoting.Success {
-			c.t.Fatalf("%+v", a)
-		}
+		c.succeeds(c.send("Orders", 0, body))
 	}
 }
 

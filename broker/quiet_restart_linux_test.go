@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"net"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -19,33 +18,15 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/memlease"
 	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/internal/testing/testport"
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // warnings collects the log lines of the levels WARN and ERROR.
-type warnings struct {
-	mu    sync.Mutex
-	lines []string
-}
-
-func (w *warnings) Write(line []byte) (int, error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.lines = append(w.lines, string(line))
-	return len(line), nil
-}
+type warnings struct{ testproc.Log }
 
 func (w *warnings) logger() *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelWarn}))
-}
-
-// take returns the lines since the last call.
-func (w *warnings) take() string {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	lines := w.lines
-	w.lines = nil
-	return strings.Join(lines, "")
 }
 
 // member is a broker with a name service of its own, which restarts at the same addresses.
@@ -157,7 +138,7 @@ func TestRollingRestartWarnsOfNothing(t *testing.T) {
 				if mode == "promoted" {
 					must(t, all[1].Promote(t.Context(), false))
 					awaitInSync(t, all)
-					log.take() // of the former master
+					log.Take() // of the former master
 				}
 				for i, m := range slices.Concat(all, all) {
 					stop := all[(i+1)%len(all)].produce()
@@ -169,7 +150,7 @@ func TestRollingRestartWarnsOfNothing(t *testing.T) {
 				for _, m := range all {
 					m.stop()
 				}
-				if lines := log.take(); lines != "" {
+				if lines := log.Take(); lines != "" {
 					t.Error(lines)
 				}
 			})

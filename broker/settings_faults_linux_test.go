@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/store/work"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -73,7 +74,7 @@ func (m *trio) answers(i int) answers {
 	c, store := m.clients[i], m.running[i].Store()
 	a := answers{settings: c.settings()}
 	a.audit, a.staff = c.committed("Audit", "Orders", 0), c.committed("Staff", "Orders", 0)
-	a.orders = field(m.t, c.ask(remoting.GetMaxOffset, "", "topic", "Orders", "queueId", 0), "offset")
+	a.orders = field(m.t, c.do(brokertest.QueueEnd("Orders", 0)), "offset")
 	_ = journal.Read(m.t.Context(), store, func(st *journal.State) error { // fails while a slave truncates
 		a.hasLeases = st.Table(journal.Key{Kind: journal.Leases, Group: "Audit", Topic: "Orders"}).Len() > 0
 		return nil

@@ -37,7 +37,7 @@ func (p *unevenPair) ask(code int32, fields ...any) *remoting.Command {
 
 func (p *unevenPair) awaitRetry(t *testing.T) {
 	waitfor.True(t, "the retry", func() bool {
-		a := p.atMaster.ask(remoting.GetMaxOffset, "", "topic", "%RETRY%G", "queueId", 0)
+		a := p.atMaster.do(brokertest.QueueEnd("%RETRY%G", 0))
 		return field(t, a, "offset") > 0
 	})
 }

@@ -23,9 +23,7 @@ func TestBusyConsumerBeginsARecreatedTopicAtItsStart(t *testing.T) {
 	c.sendMany("old", 2)
 	c.pull("billing", "Orders", 0, 0, 0)
 	c.commit("billing", "Orders", 0, 2)
-	if a := c.ask(remoting.DeleteTopicInBroker, "", "topic", "Orders"); a.Code != remoting.Success {
-		t.Fatalf("%+v", a)
-	}
+	c.succeeds(c.ask(remoting.DeleteTopicInBroker, "", "topic", "Orders"))
 	c.sendMany("new", 3)
 	for range 2 { // a client repeats its old offset for some seconds
 		c.commit("billing", "Orders", 0, 2)

@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -24,6 +23,7 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/fixtures"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
@@ -36,9 +36,7 @@ type inherited struct {
 	hours atomic.Int64 // since RocketMQ has stopped
 	ended time.Time
 	began time.Time
-
-	mu  sync.Mutex
-	log bytes.Buffer
+	log   testproc.Log
 }
 
 func inherit(t *testing.T, archive string) *inherited {
@@ -60,19 +58,9 @@ func inherit(t *testing.T, archive string) *inherited {
 	return h
 }
 
-func (h *inherited) Write(b []byte) (int, error) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.log.Write(b)
-}
-
 func (h *inherited) awaitLog(text string) {
 	h.t.Helper()
-	waitfor.Text(h.t, "the log", text, func() string {
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		return h.log.String()
-	})
+	waitfor.Text(h.t, "the log", text, h.log.String)
 }
 
 func (h *inherited) now() time.Time {
@@ -85,7 +73,7 @@ func (h *inherited) with(o broker.Options) broker.Options {
 		o.Dir = h.dir
 	}
 	o.AllowUnsigned = true
-	o.Store.Clock, o.Logger = h.now, slog.New(slog.NewTextHandler(h, nil))
+	o.Store.Clock, o.Logger = h.now, slog.New(slog.NewTextHandler(&h.log, nil))
 	return o
 }
 

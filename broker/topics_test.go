@@ -74,9 +74,7 @@ func TestDelayedMessagesOfDeletedTopic(t *testing.T) {
 	c := connect(t, b)
 	c.send("Orders", 0, "old")
 	c.send("Orders", 0, "old and late", "DELAY", "1")
-	if a := c.ask(remoting.DeleteTopicInBroker, "", "topic", "Orders"); a.Code != remoting.Success {
-		t.Fatalf("%+v", a)
-	}
+	c.succeeds(c.ask(remoting.DeleteTopicInBroker, "", "topic", "Orders"))
 	c.send("Orders", 0, "new and late", "DELAY", "1")
 	hours.Add(1)
 	b.Scheduler().Wake()

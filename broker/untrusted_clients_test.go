@@ -74,9 +74,7 @@ func TestHarmfulRequestsAreRejected(t *testing.T) {
 	}
 	// A heartbeat is accepted without its invalid groups, as in RocketMQ.
 	c.ask(remoting.HeartBeat, `{"clientID":"me","consumerDataSet":[{"groupName":"$ref"},{"groupName":"audit"}]}`)
-	if a := c.ask(remoting.GetConsumerListByGroup, "", "consumerGroup", "audit"); a.Code != remoting.Success {
-		t.Errorf("%+v", a)
-	}
+	wantCode(t, c.ask(remoting.GetConsumerListByGroup, "", "consumerGroup", "audit"), remoting.Success)
 	must(t, b.Close())
 	open(t, broker.Options{Dir: dir})
 }
@@ -115,9 +113,7 @@ func TestTablesAreLimited(t *testing.T) {
 			t.Errorf("%s: %+v", name, last)
 		}
 	}
-	if a := c.send("Orders", 0, "x"); a.Code != remoting.Success {
-		t.Errorf("%+v", a)
-	}
+	wantCode(t, c.send("Orders", 0, "x"), remoting.Success)
 	c.consumer("billing", "Orders")
 	c.commit("billing", "Orders", 0, 2)
 	must(t, b.Close())

@@ -1,7 +1,6 @@
 package replication_test
 
 import (
-	"bytes"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -17,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -85,24 +85,6 @@ func TestTLS(t *testing.T) {
 	}
 }
 
-// logged collects log lines.
-type logged struct {
-	mu sync.Mutex
-	b  bytes.Buffer // guarded by mu
-}
-
-func (l *logged) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(b)
-}
-
-func (l *logged) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.String()
-}
-
 // Nodes with the same secret follow each other. If one node has another secret or none, both report it, and the slave gets
 // nothing of the log.
 func TestSharedSecret(t *testing.T) {
@@ -122,7 +104,7 @@ func TestSharedSecret(t *testing.T) {
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
-			var log logged
+			var log testproc.Log
 			m := masterOptions(replication.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
 			m.Secret = []byte(row.master)
 			if row.tls {
@@ -165,7 +147,7 @@ func TestStartingMasterNeedsSecretOfReplica(t *testing.T) {
 	master.stop()
 
 	// The master returns with an empty disk.
-	var log logged
+	var log testproc.Log
 	o = masterOptions(replication.Options{Replicas: []string{replica.node.Address().String()}, Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	master = start(t, t.TempDir(), o)
 	waitfor.Text(t, "the log", "the shared secrets of the two nodes differ", log.String)

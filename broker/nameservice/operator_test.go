@@ -13,7 +13,6 @@ import (
 	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
-	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/progress"
 )
@@ -36,9 +35,8 @@ func operate(t *testing.T, prepare func(*Server) error) operator {
 			t.Fatal(err)
 		}
 	}
-	l := testport.Listen(t)
-	go func() { _ = s.Serve(l) }() // until Close
-	return operator{t, dial(t, l.Addr().String()), s, l.Addr().String()}
+	address := brokertest.Serve(t, s)
+	return operator{t, dial(t, address), s, address}
 }
 
 // want sends a request, and checks the code of its answer. fields alternates between names and values.

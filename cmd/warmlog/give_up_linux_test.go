@@ -7,7 +7,6 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/store/sources"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
-	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
 func TestGiveUpSaysWhatIsLostAndNeedsForce(t *testing.T) {
@@ -15,13 +14,9 @@ func TestGiveUpSaysWhatIsLostAndNeedsForce(t *testing.T) {
 	_, first := serveMember(t, t.TempDir(), "--retention-bytes", "1MiB")
 	slave, second := serveMember(t, t.TempDir(), "--broker-id", "1", "--master-ha", first.HA)
 	awaitStatus(t, first, `accepts messages`)
-	conn, err := remoting.Dial(t.Context(), first.Address, remoting.Options{})
-	storetest.Must(t, err)
-	defer conn.Close()
+	conn := dial(t, first.Address)
 	for range 30 {
-		call(t, conn, remoting.SendMessage, strings.Repeat("x", 100<<10), "producerGroup", "p", "topic", "orders",
-			"defaultTopic", "TBW102", "defaultTopicQueueNums", 1, "queueId", 0, "sysFlag", 0, "bornTimestamp", 1,
-			"flag", 0)
+		brokertest.Succeed(t, conn, brokertest.Send("orders", 0, strings.Repeat("x", 100<<10), "d", 1))
 	}
 	call(t, conn, remoting.UpdateAndCreateGroup, `{"groupName":"billing"}`)
 	brokertest.Succeed(t, conn, brokertest.Commit("billing", "orders", 0, 3))

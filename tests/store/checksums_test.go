@@ -1,14 +1,12 @@
 package store_test
 
 import (
-	"bytes"
 	"encoding/binary"
 	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/warmlog/warmlog"
@@ -19,6 +17,7 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/tempdir"
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/offline"
@@ -206,24 +205,11 @@ func TestVerifyNotesThatItCannotSaveItsFindings(t *testing.T) {
 	}
 }
 
-// lineCounter counts the lines of a log.
-type lineCounter struct {
-	sync.Mutex
-	n int
-}
-
-func (c *lineCounter) Write(b []byte) (int, error) {
-	c.Lock()
-	defer c.Unlock()
-	c.n += bytes.Count(b, []byte("\n"))
-	return len(b), nil
-}
-
 // Every other record is corrupt. Lists, batches and the log have limits, and readers still get all other records.
 func TestMuchCorruptionHasABoundedCost(t *testing.T) {
 	long.Slow(t)
 	const messages = 40_000
-	dir, lines := t.TempDir(), &lineCounter{}
+	dir, lines := t.TempDir(), &testproc.Log{}
 	o := warmlog.Options{SegmentSize: 16 << 20, QueueFileSize: 20 * messages, NoIndex: true}
 	s := storetest.Create(t, dir, o)
 	all := storetest.AppendWanted(t, s, "orders", messages, 10)
@@ -250,8 +236,8 @@ func TestMuchCorruptionHasABoundedCost(t *testing.T) {
 	}
 	listed := len(s.Corruptions())
 	must(t, s.Close())
-	if records != messages/2 || skipped != messages/2 || listed > 14_000 || lines.n > 1000 {
-		t.Errorf("%d records, %d skipped, %d listed, %d lines", records, skipped, listed, lines.n)
+	if records != messages/2 || skipped != messages/2 || listed > 14_000 || lines.Count("\n") > 1000 {
+		t.Errorf("%d records, %d skipped, %d listed, %d lines", records, skipped, listed, lines.Count("\n"))
 	}
 }
 

@@ -1,7 +1,6 @@
 package store_test
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -16,19 +15,14 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 )
 
 // losses counts the unread messages in the reports of a store, by group.
 type losses struct {
 	mu                  sync.Mutex
 	announced, reported map[string]int64
-	log                 bytes.Buffer
-}
-
-func (l *losses) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.log.Write(b)
+	log                 testproc.Log
 }
 
 func observeLosses(t *testing.T, o *warmlog.Options) *losses {
@@ -61,7 +55,7 @@ func observeLosses(t *testing.T, o *warmlog.Options) *losses {
 		}
 	}
 	o.Events.UnreadExpiring, o.Events.UnreadExpired = countMessages(l.announced), countMessages(l.reported)
-	o.Logger = slog.New(slog.NewTextHandler(l, nil))
+	o.Logger = slog.New(slog.NewTextHandler(&l.log, nil))
 	return l
 }
 

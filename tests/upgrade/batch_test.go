@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
@@ -42,11 +43,7 @@ func replicateAndReadBatch(t *testing.T, old release) {
 	defer master.Close()
 	copied := t.TempDir()
 	slave := exec.Command(tool, "replicate", "--from", master.Address().String(), "--dir", copied)
-	storetest.Must(t, slave.Start())
-	defer func() {
-		_ = slave.Process.Kill() // it may have ended
-		_ = slave.Wait()         // the error is the signal
-	}()
+	defer testproc.Launch(t, slave).Kill()
 	waitfor.Call(t, "the slave", master.WaitForSlaves)
 	appendBatch(t, s)
 	old.run(t, "verify", copied)

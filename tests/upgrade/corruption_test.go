@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -44,10 +45,6 @@ func copyRepairedLog(t *testing.T, old release) {
 	storetest.Flip(t, filepath.Join(s.Dir(), "commitlog", layout.FileName(0)), 100, 0)
 
 	slave := exec.Command(tool, "replicate", "--from", master.Address().String(), "--dir", t.TempDir())
-	storetest.Must(t, slave.Start())
-	defer func() {
-		_ = slave.Process.Kill() // it may have ended
-		_ = slave.Wait()         // the error is the signal
-	}()
+	defer testproc.Launch(t, slave).Kill()
 	awaitCopies(2)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -129,12 +130,7 @@ func (b *broker) awaitAttempts() {
 	waitfor.AtLeast(b.t, "attempts", b.asked.Load()+4, b.asked.Load)
 }
 
-func (b *broker) connect() *remoting.Conn {
-	conn, err := remoting.Dial(b.t.Context(), b.self.Address, remoting.Options{})
-	must(b.t, err)
-	b.t.Cleanup(func() { conn.Close() })
-	return conn
-}
+func (b *broker) connect() *remoting.Conn { return brokertest.Dial(b.t, b.self.Address) }
 
 func send(t testing.TB, conn *remoting.Conn, body string) *remoting.Call {
 	call, err := conn.Start(&remoting.Command{Code: remoting.SendMessageV2, Body: []byte(body)})
@@ -318,14 +314,11 @@ func TestProofIsValidForOneConnectionAndSide(t *testing.T) {
 }
 
 func TestNoWriteGoesToAServerWithoutTheToken(t *testing.T) {
-	l := testport.Listen(t)
 	other := remoting.NewServer(remoting.Options{Handler: func(r *remoting.Request) {
 		_ = r.Ticket().Answer(&remoting.Command{Fields: r.Fields})
 	}})
-	go func() { _ = other.Serve(l) }() // until Close
-	defer other.Close()
 	slave, c := start(t), new(Client)
-	target := Master{Address: l.Addr().String(), Token: "token"}
+	target := Master{Address: brokertest.Serve(t, other), Token: "token"}
 	err := c.connect(t.Context(), slave.Forwarder, target, slave.connect())
 	if err == nil || !strings.Contains(err.Error(), "the master is no broker") || c.tunnel.leadsTo(target) {
 		t.Errorf("connect: %v", err)

@@ -5,37 +5,19 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/warmlog/warmlog/internal/base/fault"
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 )
-
-// lockedLog is a log that the timers of a list write while a test reads it.
-type lockedLog struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (l *lockedLog) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(p)
-}
-
-func (l *lockedLog) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.String()
-}
 
 // withList runs a test on a simulated clock. count returns how often the log has a text.
 func withList(t *testing.T, test func(t *testing.T, l *fault.List, count func(string) int)) {
 	synctest.Test(t, func(t *testing.T) {
-		var log lockedLog
+		var log testproc.Log
 		l := fault.NewList(slog.New(slog.NewTextHandler(&log, nil)))
 		defer l.Close()
 		test(t, l, func(text string) int {

@@ -24,6 +24,17 @@ func (l *Log) String() string {
 	return l.text.String()
 }
 
+// Take returns the text, and empties the log.
+func (l *Log) Take() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	defer l.text.Reset()
+	return l.text.String()
+}
+
+// Count returns how often the text has a part.
+func (l *Log) Count(part string) int { return strings.Count(l.String(), part) }
+
 // LastLines returns the end of the text.
 func (l *Log) LastLines(n int) string {
 	lines := slices.Collect(strings.Lines(l.String()))
