@@ -41,7 +41,10 @@ func (r *run) listReaders(ctx context.Context, selects func(topic string) bool) 
 		names[i] = q.Name()
 	}
 	list, err := r.askReaders(names, workQueues)
-	var all []reader
+	if err != nil {
+		return nil, false, err
+	}
+	all := make([]reader, 0, len(queues))
 	for _, q := range queues {
 		for one := range list[q.Topic()].Of(q.ID()) {
 			if !one.IsDuplicate {
@@ -49,7 +52,7 @@ func (r *run) listReaders(ctx context.Context, selects func(topic string) bool) 
 			}
 		}
 	}
-	return all, groupsKnown, err
+	return all, groupsKnown, nil
 }
 
 // askReaders returns the groups of some queues from all sources. It calls the user.
