@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/warmlog/warmlog"
@@ -297,6 +298,29 @@ func TestChangeOfATopicStopsOnlyTheRemovalsThatItConcerns(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		m.retains()
 		m.holds(test.first, 9)
+	})
+}
+
+func TestUnreadExpiredOmitsTheQueuesWhoseTrimWasStopped(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		m := newMember(t, "a", withoutChecks)
+		var lost []warmlog.Unread
+		o := &m.options.Store
+		o.Retention.Readers = storetest.StuckAt("other", 0, map[string]int64{"audit": 0})
+		o.Events.UnreadExpired = func(e warmlog.ExpiredMessages) { lost = append(lost, e.Unread...) }
+		o.Events.UnreadExpiring = func(warmlog.ExpiredMessages) {
+			m.changeTopic(topic, func(t *node.Topic) { t.MaxBytes = 1 << 20 })
+		}
+		m.open().create(node.Topic{Name: topic, MaxBytes: 1}, node.Topic{Name: "other", MaxBytes: 1})
+		synctest.Wait() // for the checks of the start
+		storetest.Append(t, m.Store(), "other", 0, 0, 5)
+		m.put(0, "unread", 9)
+		m.commit(0)
+		m.retains()
+		m.holds(0, 9)
+		if got := fmt.Sprint(lost); got != "[{audit other 0 4}]" {
+			t.Errorf("reported as lost: %s", got)
+		}
 	})
 }
 
