@@ -30,7 +30,7 @@ func (s *Store) reportBatch(
 	ctx context.Context, req *getmessage.Request, read *generation.Generation, minOffset, from, to int64,
 ) {
 	isAtMin := s.groups != nil && 0 < from && from == minOffset && from < to
-	if isAtMin && !s.view.HasNoneBelow(ctx, req.Topic, req.QueueID, minOffset) {
+	if isAtMin && !s.history.HasNoneBelow(ctx, req.Topic, req.QueueID, minOffset) {
 		minOffset = 0
 	}
 	s.reportRead(read, minOffset, from, to)

@@ -1,13 +1,11 @@
 package broker
 
 import (
-	"errors"
 	"strconv"
 
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/store/history"
-	"github.com/warmlog/warmlog/internal/store/sources"
 )
 
 // A slave can have messages that have expired at its master, and consumers get them. So a master asks its slaves if a
@@ -26,12 +24,7 @@ func (b *Broker) firstOffset(topic string, queue int32) (int64, error) {
 	if err != nil || !exists || low == 0 || !b.parts.History.CanAsk(b.ctx, q) {
 		return low, err
 	}
-	first, err := b.parts.History.Brief().First(b.ctx, topic, queue, 0, history.Fetchable, history.Wait)
-	if errors.Is(err, sources.ErrAbsent) {
-		if known, failed := q.Beginning(b.ctx); failed == nil && known.IsReported {
-			return known.First, nil
-		}
-	}
+	first, err := b.parts.History.Brief().First(b.ctx, topic, queue, 0, history.Fetchable, history.WaitThenTrust)
 	if err != nil || first == 0 {
 		return 0, err
 	}

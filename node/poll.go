@@ -249,7 +249,7 @@ func (c *poll) answer(ctx context.Context, p *pull, v router.Verdict) {
 		p.result.Lost = b.Lost
 	}
 	isFirst := p.ID.Offset == 0 || p.ID.Offset == b.MinOffset && n.router.BeginsFirst() &&
-		parts.Of(n.store).Queues.HasNoneBelow(ctx, p.ID.Topic, p.ID.Queue, b.MinOffset)
+		parts.Of(n.store).History.HasNoneBelow(ctx, p.ID.Topic, p.ID.Queue, b.MinOffset)
 	if v.Code == routing.Success && p.Request.Group != "" && isFirst {
 		_ = n.offsets.Begin(p.Position(), p.ID.Offset) // the first commit reports a full table
 	}

@@ -3,8 +3,10 @@ package history
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/sources"
 	"github.com/warmlog/warmlog/internal/store/view"
 )
 
@@ -34,10 +36,11 @@ func (r Reach) firstOf(known *view.Beginning) int64 {
 type Effort int
 
 const (
-	AskNone      Effort = iota // allowed with a lock held
-	AskOnce                    // for statistics: one attempt, if a report is missing and all sources are connected
-	WaitIfUnsure               // like Wait, but trusts an absent source that has reported the message at from
-	Wait                       // until the sources have answered
+	AskNone       Effort = iota // allowed with a lock held
+	AskOnce                     // for statistics: one attempt, if a report is missing and all sources are connected
+	WaitIfUnsure                // like Wait, but trusts an absent source that has reported the message at from
+	WaitThenTrust               // like Wait, but returns what the sources have reported if the wait fails
+	Wait                        // until the sources have answered
 )
 
 // First returns the offset at which a queue begins, or from if that is higher or the queue is unknown. A slave asks no
@@ -57,6 +60,11 @@ func (h *History) First(ctx context.Context, topic string, id int32, from int64,
 	defer b.Release()
 	if e != AskOnce {
 		err = h.Read(ctx, q, -1, &b) // a pull below 0 only learns where the queue begins
+		if e == WaitThenTrust && errors.Is(err, sources.ErrAbsent) {
+			if known, failure := q.Beginning(ctx); failure == nil && known.IsReported {
+				return max(from, known.First), nil
+			}
+		}
 		return max(from, b.MinOffset), err
 	}
 	isAnswered, _ := h.readOnce(ctx, q, -1, &b)
@@ -78,11 +86,22 @@ func (h *History) shouldAsk(ctx context.Context, q view.Queue, known *view.Begin
 		trustsReport := known.IsReported && from >= known.First && !known.CanAnswer()
 		return !trustsReport && h.CanAsk(ctx, q)
 	}
-	return e == Wait && h.CanAsk(ctx, q)
+	return e != AskNone && h.CanAsk(ctx, q)
 }
 
 // CanAsk reports whether this node can get the first message of a queue.
 func (h *History) CanAsk(ctx context.Context, q view.Queue) bool {
 	known, _ := q.Beginning(ctx) // the bounds of the queue have the same error
 	return !known.NeedsMaster() || h.Queues.Sources().IsMaster()
+}
+
+// HasNoneBelow reports whether the MinOffset of a batch is where its queue begins. A batch from this log only has the
+// beginning of that. A fetched one has the answer of the sources, which is newer than their reports.
+func (h *History) HasNoneBelow(ctx context.Context, topic string, id int32, minOffset int64) bool {
+	q, ok := h.Queues.Find(topic, id)
+	if !ok {
+		return false
+	}
+	known, err := q.Beginning(ctx)
+	return err == nil && (minOffset < known.Local || minOffset <= Anywhere.firstOf(&known))
 }

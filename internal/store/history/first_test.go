@@ -28,35 +28,35 @@ import (
 // since. An answer is an offset, or E for sources.ErrAbsent. It ends with "?" if the call has asked a source, with "+"
 // if it has also waited for 2 s, and with "++" if it has waited until its context ended.
 const answers = `
-state                      | any  fetch  archive  any?  archive?  wait  brief  from5  from11  from55
-no-source                  | 50   50     50       50    50        50    50     50     50      55
-unknown-queue              | 0    0      0        0     0         0     0      5      11      55
-peer                       | 10   10     50       10    50        12?   12?    12?    12?     55
-peer unreported            | 0    0      50       12?   50        12?   12?    12?    12?     55
-peer silent                | 10   10     50       10    50        E++   E+     E++    E++     55
-peer silent unreported     | 0    0      50       0?    50        E++   E+     E++    E++     55
-peer absent                | 10   10     50       10    50        E++   E+     E++    11      55
-peer absent unreported     | 0    0      50       0     50        E++   E+     E++    E++     55
-peer absent for-long       | 10   10     50       10    50        E++   E?     E++    11      55
-peer absent complete       | 0    0      50       0     50        E++   E+     5      11      55
-peer release-0.4           | 0    50     50       0     50        50    50     50     50      55
-peer trimmed               | 40   40     50       40    50        40?   40?    40?    40?     55
-peer absent trimmed-in-log | 52   52     52       52    52        52    52     52     52      55
-peer deleted               | 0    0      0        0     0         0     0      5      11      55
-peer slave                 | 10   10     50       10    50        10    10     10     11      55
-peer slave unreported      | 0    0      50       0     50        0     0      5      11      55
-peer slave starting        | 10   10     50       10    50        E++   E+     E++    E++     55
-archive                    | 30   30     30       30    30        32?   32?    32?    32?     55
-archive unreported         | 0    0      0        32?   32?       32?   32?    32?    32?     55
-archive silent unreported  | 0    0      0        0?    0?        E++   E+     E++    E++     55
-archive absent             | 30   30     30       30    30        E++   E+     E++    E++     55
-archive absent unreported  | 0    0      0        0     0         E++   E+     E++    E++     55
-archive trimmed            | 40   40     40       40    40        40?   40?    40?    40?     55
-archive slave              | 30   30     30       30    30        32?   32?    32?    32?     55
-archive slave unreported   | 0    0      0        32?   32?       32?   32?    32?    32?     55
-peer archive               | 10   10     30       10    30        12?   12?    12?    12?     55
-peer archive unreported    | 0    0      0        12?   12?       12?   12?    12?    12?     55
-peer archive slave         | 10   10     30       10    30        10    10     10     11      55`
+state                      | any  fetch  archive  any?  archive?  wait  brief  from5  from11  from55  trust
+no-source                  | 50   50     50       50    50        50    50     50     50      55      50
+unknown-queue              | 0    0      0        0     0         0     0      5      11      55      0
+peer                       | 10   10     50       10    50        12?   12?    12?    12?     55      12?
+peer unreported            | 0    0      50       12?   50        12?   12?    12?    12?     55      12?
+peer silent                | 10   10     50       10    50        E++   E+     E++    E++     55      10+
+peer silent unreported     | 0    0      50       0?    50        E++   E+     E++    E++     55      E+
+peer absent                | 10   10     50       10    50        E++   E+     E++    11      55      10+
+peer absent unreported     | 0    0      50       0     50        E++   E+     E++    E++     55      E+
+peer absent for-long       | 10   10     50       10    50        E++   E?     E++    11      55      10?
+peer absent complete       | 0    0      50       0     50        E++   E+     5      11      55      0+
+peer release-0.4           | 0    50     50       0     50        50    50     50     50      55      50
+peer trimmed               | 40   40     50       40    50        40?   40?    40?    40?     55      40?
+peer absent trimmed-in-log | 52   52     52       52    52        52    52     52     52      55      52
+peer deleted               | 0    0      0        0     0         0     0      5      11      55      0
+peer slave                 | 10   10     50       10    50        10    10     10     11      55      10
+peer slave unreported      | 0    0      50       0     50        0     0      5      11      55      0
+peer slave starting        | 10   10     50       10    50        E++   E+     E++    E++     55      10+
+archive                    | 30   30     30       30    30        32?   32?    32?    32?     55      32?
+archive unreported         | 0    0      0        32?   32?       32?   32?    32?    32?     55      32?
+archive silent unreported  | 0    0      0        0?    0?        E++   E+     E++    E++     55      E+
+archive absent             | 30   30     30       30    30        E++   E+     E++    E++     55      30+
+archive absent unreported  | 0    0      0        0     0         E++   E+     E++    E++     55      E+
+archive trimmed            | 40   40     40       40    40        40?   40?    40?    40?     55      40?
+archive slave              | 30   30     30       30    30        32?   32?    32?    32?     55      32?
+archive slave unreported   | 0    0      0        32?   32?       32?   32?    32?    32?     55      32?
+peer archive               | 10   10     30       10    30        12?   12?    12?    12?     55      12?
+peer archive unreported    | 0    0      0        12?   12?       12?   12?    12?    12?     55      12?
+peer archive slave         | 10   10     30       10    30        10    10     10     11      55      10`
 
 const topic = "orders"
 
@@ -94,6 +94,7 @@ func TestFirstOffsetInEachState(t *testing.T) {
 			{h, 5, history.Fetchable, history.WaitIfUnsure},
 			{h, 11, history.Fetchable, history.WaitIfUnsure},
 			{h, 55, history.Fetchable, history.WaitIfUnsure},
+			{h.Brief(), 0, history.Fetchable, history.WaitThenTrust},
 		} {
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 			began := time.Now()

@@ -26,7 +26,7 @@ import (
 )
 
 // History searches the queues of a store. While a node that may have older messages does not answer, a search waits
-// until its context ends. Do not call it with a lock held, except for [History.HasOlder] and with [AskNone].
+// until its context ends. Do not call it with a lock held, unless it asks no node, as with [AskNone].
 type History struct {
 	Queues  *view.Queues
 	Fetched *remote.Cache

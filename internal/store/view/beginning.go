@@ -88,17 +88,6 @@ func (q Queue) HasArchived(ctx context.Context) bool {
 	return ok
 }
 
-// HasNoneBelow reports whether the MinOffset of a batch is where its queue begins in the group. A batch from this log
-// only has the beginning of that.
-func (all *Queues) HasNoneBelow(ctx context.Context, topic string, id int32, minOffset int64) bool {
-	q, ok := all.Find(topic, id)
-	if !ok {
-		return false
-	}
-	b, err := q.Beginning(ctx)
-	return err == nil && (minOffset < b.Local || minOffset <= b.First)
-}
-
 // HasOlder reports whether another node may have messages of a topic that this log lacks.
 func (all *Queues) HasOlder(ctx context.Context, topic string) bool {
 	if len(all.options.Sources.Older()) == 0 {
