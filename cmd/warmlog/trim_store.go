@@ -15,7 +15,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/internal/node/offsets"
-	"github.com/warmlog/warmlog/internal/store/readers"
+	"github.com/warmlog/warmlog/progress"
 )
 
 // trimStore carries out a request in a store that has no other writer. It can return a result and an error.
@@ -93,11 +93,11 @@ func (a *app) previewTrim(ctx context.Context, dir string, request purge.Request
 			return err
 		}
 		result = p.Run(ctx)
-		positions, err := a.savedPositions(ctx, store, request.Topic)
+		positions, err := a.savedPositions(ctx, store)
 		if err != nil {
 			a.note("not all groups are known: " + err.Error())
 		}
-		result.AddUnread(positions)
+		result.AddUnread(offsets.ReadersOf(positions)[request.Topic])
 		if err := refuseReplicated(dir, &request); err != nil {
 			a.note("without --dry-run the command would fail: " + err.Error())
 		}
@@ -106,15 +106,15 @@ func (a *app) previewTrim(ctx context.Context, dir string, request purge.Request
 	return result, err
 }
 
-// savedPositions returns the groups of a topic from the saved offsets and from the journal. Both count as one source,
-// because a group that pops can have some queues in each. After an error the result lacks some groups.
-func (a *app) savedPositions(ctx context.Context, store *warmlog.Store, topic string) (readers.Topic, error) {
-	all, workers, err := a.readProgress(ctx, store)
+// savedPositions returns the positions of the groups in the journal, and then the saved offsets, which replace them.
+// After an error the result lacks some.
+func (a *app) savedPositions(ctx context.Context, store *warmlog.Store) (all []progress.Lag, _ error) {
+	committed, workers, err := a.readProgress(ctx, store)
 	for _, p := range workers {
 		p.Lag.Offset = p.Oldest
 		all = append(all, p.Lag)
 	}
-	return offsets.ReadersOf(all)[topic], err
+	return append(all, committed...), err
 }
 
 // adviseBroker returns the advice to send a request to the broker of a store. It does not guess the address from the

@@ -7,11 +7,9 @@
 package readers
 
 import (
-	"cmp"
 	"iter"
 	"maps"
 	"math"
-	"slices"
 
 	"github.com/warmlog/warmlog/internal/store/work"
 )
@@ -91,41 +89,56 @@ func (t Topic) Positions(yield func(work.Position) bool) {
 // QueueIDs yields the queues in which a group has an offset, in any order. The store may lack them.
 func (t Topic) QueueIDs() iter.Seq[int32] { return maps.Keys(t.byQueue) }
 
-// Of yields the readers of a queue: first those with an offset, the lowest first, and then the implied ones.
+// Of yields the readers of a queue: first those with an offset, and then the implied ones.
 func (t Topic) Of(id int32) iter.Seq[Reader] {
 	return func(yield func(Reader) bool) { t.each(id, yield) }
 }
 
+// member is a group of one source.
+type member struct {
+	group  string
+	source Source
+}
+
 func (t Topic) each(id int32, yield func(Reader) bool) {
-	seen := map[string]Source{} // by group
-	visit := func(r Reader) bool {
-		r.IsDuplicate = t.isDuplicate(r, seen[r.Group])
-		seen[r.Group] |= r.source
-		return yield(r)
+	// A source may repeat a group. The journal, for example, gives a default before the real offset.
+	listed, last := t.byQueue[id], map[member]*Reader{}
+	for i, r := range listed {
+		last[member{r.Group, r.source}] = &listed[i]
 	}
-	listed := t.byQueue[id]
-	slices.SortFunc(listed, func(a, b Reader) int { return cmp.Compare(a.Offset, b.Offset) })
-	for _, r := range listed {
-		if !visit(r) {
+	for i, r := range listed {
+		m := member{r.Group, r.source}
+		r.IsDuplicate = last[m] != &listed[i] || t.isReplaced(m, last)
+		if !yield(r) {
 			return
 		}
 	}
 	for group, sources := range t.sources {
-		missing, unread := sources&^seen[group], work.Position{Group: group, Topic: t.name, QueueID: id}
-		for _, from := range [...]Source{Named, Node, Journal} {
-			if missing&from != 0 && !visit(Reader{Position: unread, IsImplied: true, source: from}) {
+		for _, m := range [...]member{{group, Named}, {group, Node}, {group, Journal}} {
+			if sources&m.source == 0 || last[m] != nil {
+				continue
+			}
+			unread := work.Position{Group: group, Topic: t.name, QueueID: id}
+			if !yield(Reader{Position: unread, IsImplied: true, IsDuplicate: t.isReplaced(m, last)}) {
 				return
 			}
 		}
 	}
 }
 
-// isDuplicate decides [Reader.IsDuplicate]. seen are the sources of the earlier readers with that name in the queue.
-func (t Topic) isDuplicate(r Reader, seen Source) bool {
-	if r.source != Journal { // at a node, Retention.Readers also returns the groups of the node
-		return seen&(Named|Node) != 0
+// isReplaced reports whether another source stands for a group, in a queue that has the listed readers.
+func (t Topic) isReplaced(m member, listed map[member]*Reader) bool {
+	sources := t.sources[m.group] & (Named | Node)
+	if m.source == Journal { // a user or a broker that names a work queue speaks for it; a node only shares its name
+		return sources == Named
 	}
-	// A user or a broker that names a work queue speaks for it. A group of a node only shares its name.
-	isReplaced := t.sources[r.Group]&(Named|Node) == Named
-	return isReplaced || seen&Journal != 0
+	if sources != Named|Node {
+		return false
+	}
+	// At a node, Retention.Readers also returns the groups of the node. The lower offset counts.
+	named, node := listed[member{m.group, Named}], listed[member{m.group, Node}]
+	if isNodeLower := node != nil && (named == nil || node.Offset < named.Offset); isNodeLower {
+		return m.source == Named
+	}
+	return m.source == Node
 }

@@ -20,15 +20,15 @@ func TestSourcesWithTheSameGroup(t *testing.T) {
 	}{
 		{nil, ""},
 		{[]offset{{Named, 1, 5}}, "0 implied"},
-		{[]offset{{Named, 0, 5}, {Named, 0, 3}}, "3, 5 duplicate"},
-		{[]offset{{Named, 0, 5}, {Node, 0, 3}}, "3, 5 duplicate"},
+		{[]offset{{Named, 0, 3}, {Named, 0, 5}}, "3 duplicate, 5"},
+		{[]offset{{Named, 0, 5}, {Node, 0, 3}}, "5 duplicate, 3"},
 		{[]offset{{Named, 0, 5}, {Node, 1, 3}}, "5, 0 implied duplicate"},
 		{[]offset{{Named, 1, 5}, {Node, 1, 5}}, "0 implied, 0 implied duplicate"},
-		{[]offset{{Named, 0, 5}, {Journal, 0, 3}}, "3 duplicate, 5"},
+		{[]offset{{Named, 0, 5}, {Journal, 0, 3}}, "5, 3 duplicate"},
 		{[]offset{{Named, 1, 5}, {Journal, 0, 3}}, "3 duplicate, 0 implied"},
-		{[]offset{{Named, 0, 5}, {Node, 0, 5}, {Journal, 0, 3}}, "3, 5, 5 duplicate"},
+		{[]offset{{Named, 0, 5}, {Node, 0, 5}, {Journal, 0, 3}}, "5, 5 duplicate, 3"},
 		{[]offset{{Node, 0, 5}, {Journal, 1, 3}}, "5, 0 implied"},
-		{[]offset{{Journal, 0, 0}, {Journal, 0, 0}}, "0, 0 duplicate"},
+		{[]offset{{Journal, 0, 0}, {Journal, 0, 2}}, "0 duplicate, 2"},
 	} {
 		list := List{}
 		for _, o := range c.offsets {
