@@ -84,7 +84,7 @@ func (b *Broker) trimUnusedQueues(request purge.Request) (*purge.Result, error) 
 
 // positionsIn returns the positions of the groups that retention would report for a topic. It also looks at the queues
 // of a result that the topic no longer has.
-func (b *Broker) positionsIn(name string, result *purge.Result) readers.Topic {
+func (b *Broker) positionsIn(name string, result *purge.Result) *readers.Topic {
 	topic, _ := b.tables.Topic(name)
 	list := readers.List{}
 	add := func(queue int32) {

@@ -19,7 +19,7 @@ type Unread struct {
 const maxUnread = 20_000
 
 // AddUnread adds the losses of groups to the result of a dry run.
-func (r *Result) AddUnread(topic readers.Topic) {
+func (r *Result) AddUnread(topic *readers.Topic) {
 	byGroup := func(a, b readers.Reader) int { return cmp.Compare(a.Group, b.Group) }
 	listed := 0
 	for i := range r.Queues {

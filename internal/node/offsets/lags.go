@@ -17,48 +17,38 @@ import (
 // Lags returns the lag of each position. It omits the queues whose ends cannot be read, and returns the first such
 // error beside the other lags.
 func (t *Table) Lags(ctx context.Context, store *warmlog.Store) ([]progress.Lag, error) {
-	positions := t.Current().Lags(func(string, int32) (int64, bool) { return 0, true })
-	list, lags := ReadersOf(positions), positions[:0]
-	var failure, err error
-	for topic, its := range list {
-		for id := range its.QueueIDs() {
-			if ctx.Err() != nil {
-				return lags, ctx.Err()
-			}
-			if lags, err = appendLags(ctx, store, lags, topic, id, its); err != nil && failure == nil {
-				failure = fmt.Errorf("lags in queue %s/%d: %w", topic, id, err)
-			}
+	var failure error
+	fail := func(topic string, queue int32, err error) {
+		if failure == nil {
+			failure = fmt.Errorf("lags in queue %s/%d: %w", topic, queue, err)
+		}
+	}
+	lags := t.Current().Lags(func(topic string, queue int32) (int64, bool) {
+		if ctx.Err() != nil {
+			return 0, false
+		}
+		end, err := store.QueueEnd(ctx, topic, queue)
+		if err == nil || errors.Is(err, warmlog.ErrUnknownQueue) {
+			return end, true
+		}
+		fail(topic, queue, err)
+		return 0, false
+	})
+	for i := 0; i < len(lags) && ctx.Err() == nil; i++ {
+		if err := SkipRemoved(ctx, store, &lags[i]); err != nil {
+			fail(lags[i].Topic, lags[i].QueueID, err)
 		}
 	}
 	return lags, cmp.Or(ctx.Err(), failure)
 }
 
-// ReadersOf returns the readers with the offsets of some lags.
+// ReadersOf returns the readers with the offsets of some lags. Unlike the lags, it also has the implied ones.
 func ReadersOf(lags []progress.Lag) readers.List {
 	list := readers.List{}
 	for _, l := range lags {
 		list.Add(readers.Node, work.Position{Group: l.Group, Topic: l.Topic, QueueID: l.QueueID, Offset: l.Offset})
 	}
 	return list
-}
-
-// appendLags appends the lags in one queue to a list.
-func appendLags(
-	ctx context.Context, store *warmlog.Store, lags []progress.Lag, topic string, id int32, groups readers.Topic,
-) (_ []progress.Lag, failure error) {
-	end, err := store.QueueEnd(ctx, topic, id)
-	if err != nil && !errors.Is(err, warmlog.ErrUnknownQueue) {
-		return lags, err
-	}
-	for r := range groups.Of(id) {
-		if r.IsImplied {
-			break
-		}
-		lag := progress.Lag{Topic: topic, Group: r.Group, QueueID: id, Offset: r.Offset, End: end}
-		failure = cmp.Or(failure, SkipRemoved(ctx, store, &lag))
-		lags = append(lags, lag)
-	}
-	return lags, failure
 }
 
 // SkipRemoved takes the messages out of a lag that no consumer can get any more. The offset of a group passes them only

@@ -1,5 +1,5 @@
 // Package readers lists the groups that read each queue. Retention uses the list to report unread messages and to find
-// the consumed ones, a dry run of a trim to predict its losses, and a node for its lags.
+// the consumed ones, and the dry run of a trim to predict its losses.
 //
 // Groups come from three sources, and one rule holds in each: a group with an offset in one queue reads all queues of
 // the topic, and has read nothing of those in which it has none. Where the users of the list differ, a field of
@@ -7,9 +7,11 @@
 package readers
 
 import (
+	"cmp"
 	"iter"
-	"maps"
 	"math"
+	"slices"
+	"sort"
 
 	"github.com/warmlog/warmlog/internal/store/work"
 )
@@ -40,26 +42,31 @@ type Reader struct {
 	IsDuplicate bool
 
 	source Source
+	order  int32 // of its addition to the topic
 }
 
 // List has the readers of some topics, by name. It lacks the topics without readers.
-type List map[string]Topic
+type List map[string]*Topic
 
-// Topic has the readers of one topic. The zero value has none.
+// Topic has the readers of one topic, and nil has none. Its methods must not be called concurrently.
 type Topic struct {
-	name    string
-	byQueue map[int32][]Reader // without the implied ones, whose number is that of groups times that of queues
-	sources map[string]Source  // by group
+	// listed lacks the implied readers, whose number is that of groups times that of queues.
+	listed   []Reader
+	isSorted bool
+	sources  map[string]Source // by group
 }
 
 // Add adds the offset of a group.
 func (l List) Add(from Source, p work.Position) {
-	t, ok := l[p.Topic]
-	if !ok {
-		t = Topic{p.Topic, map[int32][]Reader{}, map[string]Source{}}
+	t := l[p.Topic]
+	if t == nil {
+		t = &Topic{sources: map[string]Source{}}
 		l[p.Topic] = t
 	}
-	t.byQueue[p.QueueID] = append(t.byQueue[p.QueueID], Reader{Position: p, source: from})
+	if len(t.listed) == cap(t.listed) { // append would copy a long list five times
+		t.listed = slices.Grow(t.listed, len(t.listed))
+	}
+	t.listed, t.isSorted = append(t.listed, Reader{Position: p, source: from, order: int32(len(t.listed))}), false
 	t.sources[p.Group] |= from
 }
 
@@ -75,23 +82,38 @@ func (l List) Ask(from Source, groupsOf Func, topic string, id int32) {
 	}
 }
 
-// Positions yields all offsets that were added, in any order.
-func (t Topic) Positions(yield func(work.Position) bool) {
-	for _, listed := range t.byQueue {
-		for _, r := range listed {
-			if !yield(r.Position) {
-				return
-			}
+// Listed returns the readers that are not implied, sorted by queue and without IsDuplicate. The store may lack their
+// queues. The caller must not change them.
+func (t *Topic) Listed() []Reader {
+	if t == nil {
+		return nil
+	}
+	if !t.isSorted {
+		slices.SortFunc(t.listed, func(a, b Reader) int {
+			return cmp.Or(cmp.Compare(a.QueueID, b.QueueID), cmp.Compare(a.order, b.order))
+		})
+		t.isSorted = true
+	}
+	return t.listed
+}
+
+// Of yields the readers of a queue: first those with an offset, and then the implied ones.
+func (t *Topic) Of(id int32) iter.Seq[Reader] {
+	return func(yield func(Reader) bool) {
+		if t != nil {
+			t.each(id, yield)
 		}
 	}
 }
 
-// QueueIDs yields the queues in which a group has an offset, in any order. The store may lack them.
-func (t Topic) QueueIDs() iter.Seq[int32] { return maps.Keys(t.byQueue) }
-
-// Of yields the readers of a queue: first those with an offset, and then the implied ones.
-func (t Topic) Of(id int32) iter.Seq[Reader] {
-	return func(yield func(Reader) bool) { t.each(id, yield) }
+// listedIn returns the part of Listed in one queue.
+func (t *Topic) listedIn(id int32) []Reader {
+	all := t.Listed()
+	all = all[sort.Search(len(all), func(i int) bool { return all[i].QueueID >= id }):]
+	if end := slices.IndexFunc(all, func(r Reader) bool { return r.QueueID != id }); end >= 0 {
+		return all[:end]
+	}
+	return all
 }
 
 // member is a group of one source.
@@ -100,9 +122,9 @@ type member struct {
 	source Source
 }
 
-func (t Topic) each(id int32, yield func(Reader) bool) {
+func (t *Topic) each(id int32, yield func(Reader) bool) {
 	// A source may repeat a group. The journal, for example, gives a default before the real offset.
-	listed, last := t.byQueue[id], map[member]*Reader{}
+	listed, last := t.listedIn(id), map[member]*Reader{}
 	for i, r := range listed {
 		last[member{r.Group, r.source}] = &listed[i]
 	}
@@ -118,7 +140,7 @@ func (t Topic) each(id int32, yield func(Reader) bool) {
 			if sources&m.source == 0 || last[m] != nil {
 				continue
 			}
-			unread := work.Position{Group: group, Topic: t.name, QueueID: id}
+			unread := work.Position{Group: group, Topic: t.listed[0].Topic, QueueID: id}
 			if !yield(Reader{Position: unread, IsImplied: true, IsDuplicate: t.isReplaced(m, last)}) {
 				return
 			}
@@ -127,7 +149,7 @@ func (t Topic) each(id int32, yield func(Reader) bool) {
 }
 
 // isReplaced reports whether another source stands for a group, in a queue that has the listed readers.
-func (t Topic) isReplaced(m member, listed map[member]*Reader) bool {
+func (t *Topic) isReplaced(m member, listed map[member]*Reader) bool {
 	sources := t.sources[m.group] & (Named | Node)
 	if m.source == Journal { // a user or a broker that names a work queue speaks for it; a node only shares its name
 		return sources == Named

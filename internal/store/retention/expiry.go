@@ -37,9 +37,9 @@ func (r *run) expireQueues(ctx context.Context, ageOf func(topic string) time.Du
 	found.isDue = true
 	o.Dispatcher.CatchUp()
 	found.byOrigin[work.Passing] = r.unwritten.owed(found.term, o.Log.Min())
-	searches := map[time.Duration]expirySearch{}
+	searches := map[time.Duration]*expirySearch{}
+	var age time.Duration // of the present queue
 	find := func(ctx context.Context, q view.Queue) (removal, bool, error) {
-		age := ageOf(q.Topic())
 		search, ok := searches[age]
 		if !ok {
 			search = r.searchFor(age)
@@ -49,7 +49,8 @@ func (r *run) expireQueues(ctx context.Context, ageOf func(topic string) time.Du
 		return search.find(ctx)
 	}
 	for q := range o.Queues.Each {
-		if ageOf(q.Topic()) == 0 || trim.IsSystemTopic(q.Topic()) {
+		age = ageOf(q.Topic())
+		if age == 0 || trim.IsSystemTopic(q.Topic()) {
 			continue
 		}
 		if err := r.collect(ctx, found, q, find); err != nil {
@@ -72,9 +73,9 @@ func (r *run) expireQueues(ctx context.Context, ageOf func(topic string) time.Du
 }
 
 // searchFor returns the part of a search that all queues with an age share. It is called within Host.WhileOpen.
-func (r *run) searchFor(age time.Duration) expirySearch {
+func (r *run) searchFor(age time.Duration) *expirySearch {
 	o := &r.options
-	s := expirySearch{heads: r.heads, clock: r.clock, maxAge: age, logMin: o.Log.Min()}
+	s := &expirySearch{heads: r.heads, clock: r.clock, maxAge: age, logMin: o.Log.Min()}
 	s.before = r.clock.Now - age.Milliseconds()
 	// The messages that only other nodes have are at least as old as the beginning of this log.
 	s.isOldBelow = len(o.Queues.Sources().Older()) > 0 && r.clock.IsOlder(s.logMin, s.before)

@@ -88,7 +88,7 @@ type boundary struct{ off, physical int64 }
 
 // find returns those messages. ok is false if readers get none of them any more. A corrupt message expires with the
 // next intact one.
-func (s expirySearch) find(ctx context.Context) (_ removal, ok bool, _ error) {
+func (s *expirySearch) find(ctx context.Context) (_ removal, ok bool, _ error) {
 	q, present := s.queue, s.queue.Generation()
 	after, err := s.findInLog(ctx, present)
 	isInLog := after.physical > 0
@@ -105,7 +105,7 @@ func (s expirySearch) find(ctx context.Context) (_ removal, ok bool, _ error) {
 }
 
 // findInLog returns the boundary after the last of those messages in this log.
-func (s expirySearch) findInLog(ctx context.Context, present *generation.Generation) (boundary, error) {
+func (s *expirySearch) findInLog(ctx context.Context, present *generation.Generation) (boundary, error) {
 	if h, ok := s.heads[present]; ok && s.rulesOut(h) {
 		return boundary{}, nil
 	}
@@ -133,7 +133,7 @@ func (s expirySearch) findInLog(ctx context.Context, present *generation.Generat
 
 // rulesOut reports whether an earlier head shows that no message is old: within a generation, a head never moves back.
 // That saves the present bounds, which cost a read of each queue after the deletion of a segment.
-func (s expirySearch) rulesOut(h head) bool {
+func (s *expirySearch) rulesOut(h head) bool {
 	if h.isMissing {
 		end, ok := s.queue.KnownEnd()
 		return ok && end == h.off
@@ -142,7 +142,7 @@ func (s expirySearch) rulesOut(h head) bool {
 }
 
 // headStays reports whether the first message is too young. It reads nothing if that was so at the last check.
-func (s expirySearch) headStays(ctx context.Context, present *generation.Generation, low int64) (bool, error) {
+func (s *expirySearch) headStays(ctx context.Context, present *generation.Generation, low int64) (bool, error) {
 	h, err := s.heads.read(ctx, s.queue, present, low)
 	switch {
 	case record.IsAbsent(err):
@@ -165,7 +165,7 @@ func (s expirySearch) headStays(ctx context.Context, present *generation.Generat
 // The steps double until one finds such a message, and then halve. So the reads depend on the number of expired
 // messages, not on the length of the queue. If the clock was set back, an old time proves nothing about the messages
 // before it, and each one is read.
-func (s expirySearch) findYoung(ctx context.Context, r *record.Reader, low, end int64) (int64, boundary, error) {
+func (s *expirySearch) findYoung(ctx context.Context, r *record.Reader, low, end int64) (int64, boundary, error) {
 	var after boundary
 	grows := s.isOrdered
 	for step := int64(1); low < end && step > 0; {
@@ -191,7 +191,7 @@ func (s expirySearch) findYoung(ctx context.Context, r *record.Reader, low, end 
 }
 
 // findOld returns the boundary after the last message between two offsets whose place is old.
-func (s expirySearch) findOld(ctx context.Context, r *record.Reader, low, end int64) (after boundary, err error) {
+func (s *expirySearch) findOld(ctx context.Context, r *record.Reader, low, end int64) (after boundary, err error) {
 	search := timesearch.Search{Min: low, Max: end, TimeAt: func(off int64) (int64, bool, error) {
 		v, err := r.Read(ctx, off)
 		if record.IsAbsent(err) {

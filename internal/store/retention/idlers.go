@@ -33,7 +33,7 @@ func (r *run) warnOfIdlers(ctx context.Context, byTopic map[string][]slowest, li
 			continue
 		}
 		unmoved := map[string]map[int32]int64{} // the offsets, by group and queue id
-		for p := range list[topic].Positions {
+		for _, p := range list[topic].Listed() {
 			key := topicGroup{topic, p.Group}
 			if last, isKnown := r.idlers[key]; isKnown && last.offsets == nil {
 				present[key] = last

@@ -1,9 +1,11 @@
 package retention
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/store/health"
@@ -30,24 +32,23 @@ func (r *run) listReaders(ctx context.Context, selects func(topic string) bool) 
 	if r.Limits().Readers == nil && r.options.NodeGroups == nil && !r.hasWorkQueues {
 		return nil, groupsKnown, nil
 	}
-	var queues []view.Queue
+	var names []consumequeue.Named
 	for q := range r.options.Queues.Each {
 		if selects(q.Topic()) {
-			queues = append(queues, q)
+			names = append(names, q.Name())
 		}
 	}
-	names := make([]consumequeue.Named, len(queues))
-	for i, q := range queues {
-		names[i] = q.Name()
-	}
+	// The list is fastest in this order.
+	slices.SortFunc(names, func(a, b consumequeue.Named) int { return cmp.Compare(a.ID, b.ID) })
 	list, err := r.askReaders(names, workQueues)
 	if err != nil {
 		return nil, false, err
 	}
-	all := make([]reader, 0, len(queues))
-	for _, q := range queues {
-		for one := range list[q.Topic()].Of(q.ID()) {
-			if !one.IsDuplicate {
+	all := make([]reader, 0, len(names))
+	for _, name := range names {
+		q, exists := r.options.Queues.Find(name.Topic, name.ID)
+		for one := range list[name.Topic].Of(name.ID) {
+			if exists && !one.IsDuplicate {
 				all = append(all, reader{q, one.Group, one.Offset})
 			}
 		}

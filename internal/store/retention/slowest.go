@@ -3,6 +3,7 @@ package retention
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/generation"
@@ -23,7 +24,7 @@ type slowest struct {
 }
 
 // count takes the offsets from the readers of the queue's topic.
-func (s *slowest) count(topic readers.Topic) {
+func (s *slowest) count(topic *readers.Topic) {
 	s.consumed, s.saved = readers.Never, readers.Never
 	for r := range topic.Of(s.queue.ID()) {
 		if r.Offset != readers.Never {
@@ -84,6 +85,7 @@ func (r *run) findSlowest(ctx context.Context) ([]slowest, error) {
 // announced itself there before the topic had a message.
 func namesOf(byTopic map[string][]slowest) (names []consumequeue.Named) {
 	for topic, queues := range byTopic {
+		names = slices.Grow(names, len(queues)+1)
 		if len(queues) > 0 && queues[0].queue.ID() != 0 {
 			names = append(names, consumequeue.Named{Topic: topic})
 		}
