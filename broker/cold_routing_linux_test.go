@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/tempdir"
@@ -40,9 +39,7 @@ func TestColdReadsGoToSlave(t *testing.T) {
 	there.awaitMessage("billing", 0) // it has the topic
 	sent := func() int64 {
 		a := c.do(brokertest.Pull("billing", "Orders", 0, 0, "maxMsgNums", 1))
-		if a.Code != remoting.Success {
-			t.Fatalf("%+v", a)
-		}
+		c.succeeds(a)
 		return field(t, a, "suggestWhichBrokerId")
 	}
 	waitfor.Equal(t, "the suggested broker", 1, func() int64 { // the slave has connected
@@ -54,9 +51,7 @@ func TestColdReadsGoToSlave(t *testing.T) {
 	for next := int64(0); next < 40; {
 		must(t, pagecache.Evict(f))
 		a := at[id].pull("billing", "Orders", 0, next, 0, "maxMsgNums", 1)
-		if a.Code != remoting.Success {
-			t.Fatalf("%+v", a)
-		}
+		c.succeeds(a)
 		next = field(t, a, "nextBeginOffset")
 		if to := field(t, a, "suggestWhichBrokerId"); to != id {
 			id, moves = to, append(moves, to)

@@ -43,9 +43,7 @@ func TestNameServiceHasBrokersAndOrderedTopicsAfterRestart(t *testing.T) {
 	names, at := startNames(t, flags...)
 	_, broker := startBroker(t, "--name-service=", "--namesrv", at)
 	awaitRoute(t, at, remoting.Options{}, broker)
-	if answer := brokertest.AskAt(t, at, remoting.Options{}, orderTemplateTopic()); answer.Code != remoting.Success {
-		t.Fatal(answer.Remark)
-	}
+	brokertest.Succeed(t, dial(t, at), orderTemplateTopic())
 	names.stop()
 
 	startNames(t, flags...)

@@ -11,7 +11,6 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
@@ -79,17 +78,12 @@ func TestCommandsOfRootKeepTheOwnerOfTheStore(t *testing.T) {
 		"killed broker": func(t *testing.T, dir string) {
 			p, address := startBroker(t, "--dir", dir)
 			create := brokertest.CreateTopic("new", 1)
-			if answer := brokertest.AskAt(t, address, remoting.Options{}, create); answer.Code != remoting.Success {
-				t.Fatal(answer.Remark)
-			}
+			brokertest.Succeed(t, dial(t, address), create)
 			p.kill()
 		},
 		"name service": func(t *testing.T, dir string) {
 			p, address := startNames(t, "--dir", dir)
-			answer := brokertest.AskAt(t, address, remoting.Options{}, orderTemplateTopic())
-			if answer.Code != remoting.Success {
-				t.Fatal(answer.Remark)
-			}
+			brokertest.Succeed(t, dial(t, address), orderTemplateTopic())
 			p.stop()
 		},
 	} {

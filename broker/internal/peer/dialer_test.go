@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/testing/testport"
+	"github.com/warmlog/warmlog/internal/testing/brokertest"
 )
 
 func TestTLSIsUsedWhereEitherEndRequiresIt(t *testing.T) {
@@ -31,11 +31,10 @@ func TestTLSIsUsedWhereEitherEndRequiresIt(t *testing.T) {
 			}
 			_ = r.Ticket().Answer(&remoting.Command{})
 		}})
-		l := testport.Listen(t)
-		go func() { _ = s.Serve(l) }() // until Close
+		address := brokertest.Serve(t, s)
 		d := Dialer{TLS: row.own}
 		for range 2 {
-			conn, answer, err := d.Open(t.Context(), l.Addr().String(), &remoting.Command{})
+			conn, answer, err := d.Open(t.Context(), address, &remoting.Command{})
 			if err != nil || answer.Code != remoting.Success {
 				t.Fatalf("%s: %+v, %v", row.name, answer, err)
 			}
