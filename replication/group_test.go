@@ -22,6 +22,7 @@ import (
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/memlease"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -55,7 +56,7 @@ type group struct {
 	network *memnet.Network
 	leases  *memlease.Server
 	members []*machine
-	log     logged // of the nodes and of the test; printed after a failure
+	log     testproc.Log // of the nodes and of the test; printed after a failure
 	ledger  ledger
 }
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -49,7 +50,7 @@ func TestRefusedNodes(t *testing.T) {
 	o.Cluster, o.Listen = "ours", "127.0.0.1:0"
 	slave := start(t, t.TempDir(), o)
 	o = slaveOf(slave, "another")
-	var log logged // the state has the reason only until the node has connected to that master
+	var log testproc.Log // the state has the reason only until the node has connected to that master
 	o.Cluster, o.Logger = "ours", slog.New(slog.NewTextHandler(&log, nil))
 	start(t, t.TempDir(), o)
 	waitfor.Text(t, "the refusal", "this node is a slave of "+master.node.Address().String(), log.String)
