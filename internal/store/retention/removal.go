@@ -127,8 +127,10 @@ func (r *run) announce(ctx context.Context, all []removal, explain explainFunc) 
 	if err != nil {
 		return nil, err
 	}
-	if err := r.notify(r.options.UnreadExpiring, reports...); err != nil {
-		return nil, err
+	for _, e := range reports { // one by one: after Close nothing is removed, so nothing more is announced
+		if err := r.notify(r.options.UnreadExpiring, e); err != nil {
+			return nil, err
+		}
 	}
 	if err := r.saveBeforeTrim(ctx, all); err != nil {
 		return nil, err

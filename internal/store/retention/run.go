@@ -449,14 +449,13 @@ func (m *Manager) compactJournal(ctx context.Context, below int64, forced bool) 
 	return nil
 }
 
-// notify calls an event of the options for each report.
-func (m *Manager) notify(event Event, reports ...Expired) error {
-	if event == nil || len(reports) == 0 {
+// notify calls an event of the options for each report. Close does not stop that, so that no loss stays unreported.
+func (m *Manager) notify(event Event, reports ...Expired) (err error) {
+	if event == nil {
 		return nil
 	}
-	return m.callUser(func() {
-		for _, e := range reports {
-			event(e)
-		}
-	})
+	for _, e := range reports {
+		err = cmp.Or(m.callUser(func() { event(e) }), err)
+	}
+	return err
 }
