@@ -90,8 +90,8 @@ var plantedBugs = []plantedBug{
 	}},
 	{name: "expire at half the age", seed: 114, edit: planted.Edit{
 		File: "internal/store/retention/expiry.go",
-		Old:  "age = ageOf(q.Topic())\n",
-		New: `age = ageOf(q.Topic())
+		Old:  "age := ageOf(q.Topic())\n",
+		New: `age := ageOf(q.Topic())
 			if planted("expire at half the age") {
 				age /= 2
 			}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/internal/store/trim"
-	"github.com/warmlog/warmlog/internal/store/view"
 	"github.com/warmlog/warmlog/internal/store/work"
 )
 
@@ -38,22 +37,26 @@ func (r *run) expireQueues(ctx context.Context, ageOf func(topic string) time.Du
 	o.Dispatcher.CatchUp()
 	found.byOrigin[work.Passing] = r.unwritten.owed(found.term, o.Log.Min())
 	searches := map[time.Duration]*expirySearch{}
-	var age time.Duration // of the present queue
-	find := func(ctx context.Context, q view.Queue) (removal, bool, error) {
-		search, ok := searches[age]
-		if !ok {
-			search = r.searchFor(age)
-			searches[age] = search
-		}
-		search.queue, search.isOrdered = q, o.Dispatcher.Disorder() == 0
-		return search.find(ctx)
-	}
 	for q := range o.Queues.Each {
-		age = ageOf(q.Topic())
+		age := ageOf(q.Topic())
 		if age == 0 || trim.IsSystemTopic(q.Topic()) {
 			continue
 		}
-		if err := r.collect(ctx, found, q, find); err != nil {
+		if searches[age] == nil {
+			err := o.Host.WhileOpen(func() error {
+				searches[age] = r.searchFor(age)
+				return nil
+			})
+			if err != nil {
+				return err
+			}
+		}
+		search := searches[age]
+		search.queue, search.isOrdered = q, o.Dispatcher.Disorder() == 0
+		if !search.isOldBelow && search.rulesOut(q.Generation()) {
+			continue
+		}
+		if err := r.collect(ctx, found, q, search.find); err != nil {
 			return err
 		}
 	}

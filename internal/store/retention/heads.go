@@ -86,10 +86,10 @@ type expirySearch struct {
 // boundary is the place after a message, in its queue and in the log. The zero value lies before all messages.
 type boundary struct{ off, physical int64 }
 
-// find returns those messages. ok is false if readers get none of them any more. A corrupt message expires with the
-// next intact one.
-func (s *expirySearch) find(ctx context.Context) (_ removal, ok bool, _ error) {
-	q, present := s.queue, s.queue.Generation()
+// find is the [findFunc] of ages, for the queue of the search. ok is false if readers get no old message any more. A
+// corrupt message expires with the next intact one.
+func (s *expirySearch) find(ctx context.Context, q view.Queue) (_ removal, ok bool, _ error) {
+	present := q.Generation()
 	after, err := s.findInLog(ctx, present)
 	isInLog := after.physical > 0
 	if mayHaveOld := isInLog || s.isOldBelow; err != nil || !mayHaveOld {
@@ -104,9 +104,9 @@ func (s *expirySearch) find(ctx context.Context) (_ removal, ok bool, _ error) {
 	return one, after.physical > 0, err
 }
 
-// findInLog returns the boundary after the last of those messages in this log.
+// findInLog returns the boundary after the last old message in this log.
 func (s *expirySearch) findInLog(ctx context.Context, present *generation.Generation) (boundary, error) {
-	if h, ok := s.heads[present]; ok && s.rulesOut(h) {
+	if s.rulesOut(present) {
 		return boundary{}, nil
 	}
 	low, end, err := s.queue.Bounds(ctx)
@@ -133,12 +133,13 @@ func (s *expirySearch) findInLog(ctx context.Context, present *generation.Genera
 
 // rulesOut reports whether an earlier head shows that no message is old: within a generation, a head never moves back.
 // That saves the present bounds, which cost a read of each queue after the deletion of a segment.
-func (s *expirySearch) rulesOut(h head) bool {
+func (s *expirySearch) rulesOut(present *generation.Generation) bool {
+	h, isKnown := s.heads[present]
 	if h.isMissing {
 		end, ok := s.queue.KnownEnd()
 		return ok && end == h.off
 	}
-	return s.isOrdered && age.IsPlainlyYoung(h.time, s.before, s.clock.Now)
+	return isKnown && s.isOrdered && age.IsPlainlyYoung(h.time, s.before, s.clock.Now)
 }
 
 // headStays reports whether the first message is too young. It reads nothing if that was so at the last check.

@@ -38,7 +38,7 @@ func (r *run) listReaders(ctx context.Context, selects func(topic string) bool) 
 			names = append(names, q.Name())
 		}
 	}
-	// The list is fastest in this order.
+	// readers.List sorts and searches by queue id, so this order saves it both time and cache misses.
 	slices.SortFunc(names, func(a, b consumequeue.Named) int { return cmp.Compare(a.ID, b.ID) })
 	list, err := r.askReaders(names, workQueues)
 	if err != nil {
@@ -68,7 +68,7 @@ func (r *run) askReaders(queues []consumequeue.Named, workQueues []work.Position
 			list.Ask(readers.Node, r.options.NodeGroups, q.Topic, q.ID)
 		}
 	})
-	if err != nil { // the list may still grow
+	if err != nil { // after Close, the function above may still add to the list
 		return nil, err
 	}
 	return list, nil
