@@ -135,7 +135,7 @@
 //   - A promotion cannot ask a slave without Options.Listen, or one that it has never heard of. So list all nodes in
 //     Options.Replicas.
 //
-// An elected master gives up its lease if it is cut off from so many slaves that these could continue without it. It
+// An elected master gives up its lease if too few slaves reach it, and the group could continue under one of them. It
 // can only count the slaves that it knows how to ask. If it keeps the lease although it accepts nothing, stop it.
 //
 // # The files of this package

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/testing/long"
+	"github.com/warmlog/warmlog/internal/testing/memlease"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
@@ -136,15 +137,44 @@ func TestFailedLeaderIsReplacedWithItsLease(t *testing.T) {
 	}
 }
 
-func TestFailedFollowerLeavesAfterDeadAfter(t *testing.T) {
+// The master can still connect to its slaves, as behind a new rule of a firewall. No producer sends.
+func TestLeaderThatNoSlaveReachesIsReplaced(t *testing.T) {
 	t.Parallel()
-	for failure, fail := range map[string]func(*machine){"killed": (*machine).kill, "hung": (*machine).hang} {
-		t.Run(failure, inBubble(func(t *testing.T) {
-			g := startGroup(t, leasedGroups["three members"])
-			g.wantOutage(defaultDeadAfter+margin, func() { fail(g.members[2]) })
-			g.converge(g.members[:2]...)
+	for name, o := range map[string]groupOptions{
+		"two members":           {size: 2, ttl: defaultTTL, acks: 1},
+		"three members":         {size: 3, ttl: defaultTTL, acks: 1},
+		"three that are needed": {size: 3, ttl: defaultTTL, acks: 2},
+	} {
+		t.Run(name, inBubble(func(t *testing.T) {
+			g := startGroup(t, o)
+			a := g.members[0]
+			for _, m := range g.except(a) {
+				m.setPath(a, memnet.Fault{Cut: memnet.Reset})
+				m.setPath(a, memnet.Fault{Cut: memnet.NoDials})
+			}
+			time.Sleep(3 * defaultDeadAfter)
+			if accepting(g.except(a)...) == nil {
+				t.Fatal("no other member has taken over")
+			}
+			g.confirm(1)
+			g.converge(g.members...)
 		}))
 	}
+}
+
+func TestLeaderStaysWhenItsOnlySlaveReturns(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		g := startGroup(t, groupOptions{size: 2, ttl: defaultTTL, acks: 1})
+		epoch := g.leases.Cluster().Epoch
+		g.members[1].kill()
+		time.Sleep(3 * defaultDeadAfter)
+		g.members[1].setLeaseFault(memlease.Fault{Delay: time.Second}) // it answers before it knows its master
+		g.members[1].start()
+		g.converge(g.members...)
+		if now := g.leases.Cluster().Epoch; now != epoch {
+			t.Errorf("the epoch has changed from %d to %d", epoch, now)
+		}
+	})
 }
 
 // A member copies at half the rate of the producer. It makes progress, but never catches up.

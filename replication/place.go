@@ -14,8 +14,8 @@ func (n *Node) place(h *hello) (welcome, error) {
 	es := st.Epochs
 	w := welcome{
 		Name: n.o.Name, SegmentSize: n.log.SegmentSize(), Epochs: es, From: ends.Min, End: ends.Written,
-		Flush: n.o.AckFlushed, DeadAfter: n.o.DeadAfter, Term: st.Term, Policy: st.Policy, KeepPoint: n.keepPointFor(h),
-		Archive: n.parts.Archive.Offer(), KnowsArchives: true, Removals: st.Removals,
+		Flush: n.o.AckFlushed, DeadAfter: n.o.maxSilence(), Term: st.Term, Policy: st.Policy,
+		KeepPoint: n.keepPointFor(h), Archive: n.parts.Archive.Offer(), KnowsArchives: true, Removals: st.Removals,
 	}
 	ours := core.History{Epochs: es, Min: ends.Min, End: ends.Written}
 	h.Epochs = ours.EpochsOf(h.history())

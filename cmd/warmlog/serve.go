@@ -45,7 +45,7 @@ as the third. --lease can name an etcd instead.
 A message is acknowledged once all brokers of the in-sync set have it: see warmlog cluster.
 Three brokers with --in-sync 1 keep two copies while one of them is down.
 If that set is lost, run warmlog promote --force at one broker: an unclean election.
-Sends pause for --lease-ttl if the master fails, and for --dead-after if a slave hangs.
+Sends pause for --lease-ttl if the master fails, and for at most --dead-after if a slave fails.
 
 After a signal, an elected master hands over. With --drain it then forwards sends for
 35 s, or as in --drain 10s, until all producers have new routes. --grace begins afterwards.

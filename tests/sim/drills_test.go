@@ -29,6 +29,7 @@ var drills = []drill{
 	{"planned", drillPlannedChange, nil},
 	{"lost-master", drillLostMaster, nil},
 	{"lost-slave", drillLostSlave, nil},
+	{"unreachable-master", drillUnreachableMaster, func(r *run) bool { return r.hasLease() && r.acks > 0 }},
 	{"replaced-node", drillReplacedNode, nil},
 	{"replaced-node", drillReplacedNode, func(r *run) bool { return !r.hasLease() }},
 	{"moved-nodes", drillMovedNodes, nil},
@@ -195,16 +196,40 @@ func (m *machine) hang() {
 	m.setLeaseFault(memlease.Fault{Unreachable: true})
 }
 
-// slavePause returns how long producers may wait for a slave that has failed. A static master has another one.
+// slavePause returns how long producers may wait for a slave that has failed. A static master needs only the other
+// one. An elected master first waits for the silence that the manual names, and its voters may need a new leader.
 func (r *run) slavePause() time.Duration {
-	if r.hasLease() {
-		return r.deadAfter + brief
+	switch {
+	case r.hasVoters:
+		return max(r.deadAfter/7, 2*time.Second) + brief
+	case r.hasLease():
+		return r.deadAfter/7 + brief
 	}
 	return brief
 }
 
+// drillLostSlave kills a slave or lets it hang. No append may fail.
 func drillLostSlave(r *run, _, slave *machine) {
+	r.round.mustAccept = true
 	r.withPauses(r.slavePause(), r.deadAfter+8*time.Second, pick(r.plan, slave.hang, func() { slave.crash(false) }))
+	r.round.mustAccept = false
+}
+
+// drillUnreachableMaster lets no node connect to the master, which still reaches all of them. Another one must lead.
+func drillUnreachableMaster(r *run, master, _ *machine) {
+	r.note("no node can connect to %s", master.name)
+	r.round.hasLostMaster, r.round.areClientsPaused = true, r.plan.IntN(2) == 0
+	for _, m := range r.except(master) {
+		m.setPath(master, memnet.Fault{Cut: memnet.Reset})
+		m.setPath(master, memnet.Fault{Cut: memnet.NoDials})
+	}
+	r.await(r.onlyLeader, goal{name: "available", check: func(p *process) error {
+		if p.machine == master {
+			return errDown
+		}
+		return r.follows(p)
+	}})
+	r.round.areClientsPaused = false
 }
 
 // drillSlowSlave lets a slave fall behind while messages are removed. Without limits, the master must keep what a

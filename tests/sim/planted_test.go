@@ -47,8 +47,18 @@ var bugs = []planted.Bug{
 		"\theld := ack{written, min(ends.Durable, written), c.clock.Load()}\n",
 		`if planted("unsaved-copy-counts") && !c.syncsLater { written = ends.Written }
 		held := ack{written, min(ends.Durable, written), c.clock.Load()}`+"\n"),
-	bug("rare-heartbeats", "replication/welcome.go",
-		"c.link.beatWithin(c.promise) //", `if !planted("rare-heartbeats") { c.link.beatWithin(c.promise) } //`),
+	{Name: "rare-heartbeats", Test: "TestSeeds", Program: "tests/sim", Edits: []planted.Edit{
+		{
+			File: "replication/welcome.go", Old: "c.link.beatWithin(c.promise) //",
+			New: `if !planted("rare-heartbeats") { c.link.beatWithin(c.promise) } //`,
+		},
+		{
+			File: "replication/options.go", Old: "if o.Lease == nil {\n\t\treturn o.DeadAfter",
+			New: `if o.Lease == nil || planted("rare-heartbeats") { return o.DeadAfter`,
+		},
+	}},
+	bug("waits-for-straggler", "replication/internal/core/stragglers.go",
+		"p.straggles = ", `p.straggles = !planted("waits-for-straggler") && `),
 
 	// No release has had these.
 	bug("deletes-unarchived", "internal/store/retention/archive.go",

@@ -26,6 +26,7 @@ type contact struct {
 	failures int  // of copies
 	led      bool // it has reported that it leads
 	promised bool // it has followed this node, which has resigned
+	stray    Time // see noteStray; 0: it is not astray
 }
 
 func (k *contact) is(m Member) bool { return k.name == m.Name }

@@ -2,6 +2,7 @@ package core
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"time"
@@ -83,26 +84,50 @@ func (c *Core) advanceHandOver() {
 // maxYieldInterval limits the time between two attempts of an isolated leader to let others lead.
 const maxYieldInterval = 5 * time.Minute
 
-// checkIsolation gives up the lease of a leader with too few members, if enough nodes are silent to confirm records
-// without it. They may reach each other and the lease. If none takes over, this node leads again, and tries less often.
+// checkIsolation gives up the lease of a leader with too few members, if the other nodes may confirm records under
+// another one. Silent nodes may reach each other and the lease. A node that answers but does not connect cannot reach
+// this one, which could still be its slave. If none takes over, this node leads again, and tries less often.
 func (c *Core) checkIsolation() {
 	l, e := c.lead, &c.election
-	others, silentMember := len(c.seen.Slaves), false
+	nodes, hasSuccessor, canFollow := len(c.seen.Slaves), false, false
 	for i := range c.contacts {
 		k := &c.contacts[i]
+		c.noteStray(k)
 		if c.isSlave(k) {
 			continue
 		}
 		c.ask(k, idleInterval)
-		if k.err != nil && !errors.Is(k.err, ErrDown) && k.asked > l.supported {
-			others++
-			silentMember = silentMember || slices.ContainsFunc(l.stored, k.is)
+		switch {
+		case k.err != nil && !errors.Is(k.err, ErrDown) && k.asked > l.supported:
+			nodes++
+			hasSuccessor = hasSuccessor || slices.ContainsFunc(l.stored, k.is)
+		case k.stray != 0 && k.answered-k.stray >= c.config.DeadAfter/2: // a node that has just started needs a moment
+			nodes++
+			if slices.ContainsFunc(l.stored, k.report.Member.is) {
+				hasSuccessor, canFollow = true, true
+			}
 		}
 	}
-	if silentMember && others > c.state.Policy.Acks {
+	if canFollow {
+		nodes++
+	}
+	if hasSuccessor && nodes > c.state.Policy.Acks {
 		e.yieldAgain = c.now + min(maxYieldInterval, c.config.DeadAfter<<min(e.isolations, 8))
 		e.isolations++
-		c.resign(errors.New("too few members answer: they get a chance to elect another leader"))
+		c.resign(fmt.Errorf("too few members reach this node at %q: they get a chance to elect another leader",
+			c.config.Address))
+	}
+}
+
+// noteStray updates since when a node answers, could store records, and still does not connect to this leader.
+func (c *Core) noteStray(k *contact) {
+	r, supported := k.report, c.lead.supported
+	isFit := r != nil && !r.Full && !r.Stuck && !r.Leaving && r.Member.Name != c.config.Name
+	switch {
+	case !isFit || k.answered <= supported || c.isSlave(k):
+		k.stray = 0
+	case k.stray <= supported:
+		k.stray = k.answered
 	}
 }
 

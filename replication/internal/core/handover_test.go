@@ -75,6 +75,26 @@ func TestIsolatedLeaderResignsIfOthersMayGoOn(t *testing.T) {
 	r.miss("c").expect("follow, release, ask b")
 }
 
+func TestLeaderResignsIfAMemberAnswersAndDoesNotConnect(t *testing.T) {
+	resigns := func(after Time, change func(*rig, *Report)) bool {
+		r, b := newCutOffLeader(t), reportOf("b", Follower, "2a")
+		change(r, &b)
+		r.step(Answered{Address: "c", Err: ErrDown}).answer(b).pass(after, "").answer(b)
+		return r.role != Leader
+	}
+	check(t, "this node can be its slave", resigns(deadAfter/2, func(*rig, *Report) {}), true)
+	check(t, "it has just started", resigns(deadAfter/2-1, func(*rig, *Report) {}), false)
+	for name, change := range map[string]func(*rig, *Report){
+		"it is full":          func(_ *rig, b *Report) { b.Full = true },
+		"it cannot save":      func(_ *rig, b *Report) { b.Stuck = true },
+		"it stops":            func(_ *rig, b *Report) { b.Leaving = true },
+		"it has a new disk":   func(_ *rig, b *Report) { b.Member.ID = "new" },
+		"it needs two slaves": func(r *rig, _ *Report) { r.state.Policy.Acks = 2 },
+	} {
+		check(t, name, resigns(deadAfter/2, change), false)
+	}
+}
+
 func TestSilenceFromBeforeTheIsolationDoesNotCount(t *testing.T) {
 	r := newLeader(t)
 	r.log.Full = true
@@ -145,8 +165,9 @@ func TestFullLeaderHandsOverToAMemberWithSpace(t *testing.T) {
 	full("b c").answer(reportOf("b", Follower, "1m")).expect("")
 	full("b c").answer(reportOf("d", Follower, "2a")).expect("")
 	full("c").answer(b).expect("")
-	full("c").answer(b).pass(idleInterval-1, "b c").expect("pause, " + leaderResigns)
-	full("c").answer(b).pass(idleInterval, "c").expect("ask b").pass(idleInterval, "b c").expect("") // b hangs
+	full("c").answer(b).pass(idleInterval-1, "b c").expect("require, pause, " + leaderResigns)
+	full("c").answer(b).pass(idleInterval, "c").expect("require, ask b").
+		pass(idleInterval, "b c").expect("") // b hangs
 
 	r := full("b c").answer(b)
 	again := r.clock + 2*r.grace()

@@ -23,6 +23,7 @@ type inSyncSet struct {
 
 	progress []progress
 	samples  []sample // of the last DeadAfter, and one before
+	compared Time     // see findStragglers
 }
 
 // setChange is a new set. Acknowledgements wait for its joining members from the start. It is sent to the lease when
@@ -41,6 +42,7 @@ type progress struct {
 	caughtUp  Time
 	connected Time // when it was last seen connected
 	left      Time // when it has announced its end; connections from before do not count
+	conduct
 }
 
 // longAgo is before each time, but far enough from an overflow.
@@ -209,15 +211,18 @@ func (c *Core) wantedSet() []Member {
 		}
 	}
 	for _, m := range l.stored {
-		replaced := slices.ContainsFunc(want, func(w Member) bool { return w.ID == m.ID || w.Name == m.Name })
+		replaced := slices.ContainsFunc(want, m.sharesPlace)
 		if !replaced && (c.keepsUp(m) || responsive < c.state.Policy.Acks) {
 			want = append(want, m)
 		}
 	}
 	slices.SortFunc(want, func(a, b Member) int { return strings.Compare(a.ID, b.ID) })
 	l.scratch = want
-	return want
+	return c.withoutStragglers(want)
 }
+
+// sharesPlace reports whether a set can have only one of two members, because they have one store or one name.
+func (m Member) sharesPlace(other Member) bool { return m.ID == other.ID || m.Name == other.Name }
 
 func sameSet(one, other []Member) bool {
 	isMissing := func(m Member) bool { return !slices.Contains(other, m) }
@@ -228,6 +233,7 @@ func sameSet(one, other []Member) bool {
 func (c *Core) advanceInSyncSet() {
 	l := c.lead
 	c.measure()
+	c.findStragglers()
 	changed := false
 	if live := c.countLive(); live != l.live {
 		l.live, changed = live, true
@@ -250,7 +256,8 @@ func (c *Core) changeSet(want []Member) bool {
 		return false
 	case change == nil:
 		l.change = &setChange{members: slices.Clone(want), since: c.now, mark: -1}
-	case c.haveJoined(change) && !c.election.storing:
+	case c.haveJoined(change) && !c.election.storing && c.mayDropStragglers(change):
+		c.beginProbations(change)
 		change.sent, c.election.storing = true, true
 		l.possible = union(l.possible, change.members)
 		c.do(Store{Lease: c.election.lease, Members: change.members})

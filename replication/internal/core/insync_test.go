@@ -126,7 +126,7 @@ func TestRecordsWaitOnlyForSlavesThatAreCloseEnoughToJoin(t *testing.T) {
 }
 
 func TestJoinDependsOnlyOnTheNewMember(t *testing.T) {
-	newLeader(t).connect("b d", 0, 100).expect("require, save, store abcd")
+	newLeader(t).connect("b c d", 0, -1, 100).expect("require, save, store abcd")
 
 	r := newLeader(t).connect("b c d", 100, 100, 99).expect("require, save")
 	r.connect("b c", 100, 100).expect("require")

@@ -42,7 +42,7 @@ func (p *process) connect(address string) {
 	c.heartbeat = min(p.options.deadAfter, to.options.deadAfter) / 4
 	p.link = c
 	c.carry(&c.up, func() {
-		if c.master = to.process; c.master != nil && c.master != p && to.address == address {
+		if c.master = to.process; c.master != nil && c.master != p && to.acceptsAt(address) {
 			c.master.run(func() { c.master.greet(c) })
 		} else {
 			c.toSlave(func() { p.reconnect("") })

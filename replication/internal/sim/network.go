@@ -54,13 +54,16 @@ func (p *process) call(address string, failed func(error), serve func(server *pr
 		return
 	}
 	w.send(p.node, to, func() {
-		if server := to.process; server != nil && to.address == address {
+		if server := to.process; server != nil && to.acceptsAt(address) {
 			server.run(func() { serve(server, answer) })
 		} else {
 			answer(func() { failed(core.ErrDown) })
 		}
 	})
 }
+
+// acceptsAt reports whether a connection to an address reaches the node.
+func (n *node) acceptsAt(address string) bool { return n.address == address && !n.unreachable }
 
 // ask exchanges reports with another node.
 func (p *process) ask(address string, survey int) {
@@ -247,6 +250,10 @@ func (c *connection) toMaster(f func()) {
 
 func (p *process) closeConnections() {
 	p.disconnect()
+	p.dropSlaves()
+}
+
+func (p *process) dropSlaves() {
 	for len(p.slaves) > 0 {
 		p.drop(p.slaves[0], nil)
 	}

@@ -70,6 +70,8 @@ type node struct {
 	broken  bool // the store refuses all changes
 	noLease bool // the lease is not reachable
 	corrupt bool // the next transfer of the log fails
+	// unreachable is set if the node can only make connections, as behind a firewall.
+	unreachable bool
 
 	// answeredFor has the IDs of the records that it has acknowledged to producers, since a fault has changed its disk.
 	answeredFor map[int]bool

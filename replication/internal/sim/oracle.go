@@ -392,7 +392,7 @@ func (w *world) noteForce(n *node) {
 
 // wasReachable reports whether two nodes have been healthy and connected since the first one was told to take over.
 func (w *world) wasReachable(n, other *node) bool {
-	if n.process == nil || w.cut[n.index][other.index] {
+	if n.process == nil || w.cut[n.index][other.index] || other.unreachable {
 		return false
 	}
 	since := n.process.forcedSince - deadAfter

@@ -51,6 +51,9 @@ func (w *world) noteConvergence() {
 // repair ends all faults of a node, and starts it.
 func (n *node) repair() {
 	n.slow, n.full, n.broken, n.noLease, n.corrupt = false, false, false, false, false
+	if n.unreachable {
+		n.unreachable, n.disturbed = false, n.w.now
+	}
 	if p := n.process; p != nil {
 		p.crashIn = 0
 		if p.resume(); p.leaving && p.isAlive() {
@@ -74,7 +77,7 @@ func (w *world) repairAll() {
 // afflict gives a node a fault that stays.
 func (n *node) afflict() {
 	w := n.w
-	kind := w.rand.IntN(7)
+	kind := w.rand.IntN(8)
 	w.logf(n, "STAYS faulty: %d", kind)
 	switch n.disturbed = w.now; kind {
 	case 0, 1:
@@ -87,6 +90,9 @@ func (n *node) afflict() {
 		n.full = true
 	case 5:
 		n.broken = true
+	case 6:
+		n.unreachable = true
+		n.process.dropSlaves()
 	default:
 		n.noLease = w.chance(2)
 		for _, other := range w.nodes {
