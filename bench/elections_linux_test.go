@@ -26,10 +26,14 @@ var electionsTime = flag.Duration("elections.time", 30*time.Second, "duration of
 const (
 	electionsLog    = 1 << 30 // bytes that retention keeps at each node
 	electionsVolume = 4 << 30 // usable bytes of each volume
+
+	// electionsSettle lets the master's voter take the lead of the voters, which is a change that no load has caused.
+	electionsSettle = 5 * time.Second
 )
 
 // BenchmarkElections counts the elections among three healthy nodes with a voter each, while 64 writers append as
-// fast as they can. Each one is needless: the load has kept the master from renewing its term in time.
+// fast as they can. Each one is needless: the load has kept the master from renewing its term in time. It also counts
+// the changes of the in-sync set and of the voters' leader, which are just as needless.
 func BenchmarkElections(b *testing.B) {
 	for _, row := range []replicatedRow{
 		{name: "disk/Written"},
@@ -62,18 +66,21 @@ func boundedVolume(b *testing.B) string {
 func (r replicatedRow) countElections(b *testing.B) backlog.Figures {
 	var voters []*raftlease.Lease
 	var renewals longest
+	var sets setChanges
 	r.lease = func(b *testing.B, dirs []string) (wrapped []replication.Lease, stop func()) {
 		leases, stop := leaseOfVoters(b, dirs)
 		for _, l := range leases {
 			voter := l.(*raftlease.Lease)
-			voters, wrapped = append(voters, voter), append(wrapped, timedLease{voter, &renewals})
+			voters, wrapped = append(voters, voter), append(wrapped, timedLease{voter, &renewals, &sets})
 		}
 		return wrapped, stop
 	}
 	c := r.openNodes(b)
 	defer c.close()
+	time.Sleep(scaled(electionsSettle))
 	before := lastEpoch(b, voters[0])
 	renewals.take()
+	sets.take()
 
 	length := scaled(*electionsTime)
 	ctx, cancel := context.WithTimeout(b.Context(), length)
@@ -89,6 +96,7 @@ func (r replicatedRow) countElections(b *testing.B) backlog.Figures {
 
 	f := backlog.Figures{
 		"elections":      float64(lastEpoch(b, voters[0]) - before),
+		"set-changes":    float64(sets.take()),
 		"voter-changes":  float64(changes),
 		"max-renewal-ms": renewals.take().Seconds() * 1e3,
 	}
@@ -156,15 +164,51 @@ func (w *tirelessWriter) run(ctx context.Context, c *replicatedNodes, next func(
 	}
 }
 
-// timedLease measures renewals. Their duration shows how close the load has come to causing an election.
+// timedLease measures renewals. Their duration shows how close the load has come to causing an election. It
+// also notes each in-sync set, because a poll would miss a slave that leaves the set and returns at once.
 type timedLease struct {
 	*raftlease.Lease
 	renewals *longest
+	sets     *setChanges
 }
 
 func (l timedLease) Renew(ctx context.Context, t replication.Term) (renewed replication.Term, err error) {
 	l.renewals.add(timed(func() { renewed, err = l.Lease.Renew(ctx, t) }))
 	return renewed, err
+}
+
+func (l timedLease) SetInSync(ctx context.Context, t replication.Term, nodes []replication.Member) error {
+	l.sets.add(nodes) // A call that fails may have changed the set, too.
+	return l.Lease.SetInSync(ctx, t, nodes)
+}
+
+// setChanges counts the in-sync sets that have other nodes than the set before them.
+type setChanges struct {
+	mu    sync.Mutex
+	last  []string // the sorted IDs; guarded by mu
+	count int      // guarded by mu
+}
+
+func (s *setChanges) add(nodes []replication.Member) {
+	var ids []string
+	for _, n := range nodes {
+		ids = append(ids, n.ID)
+	}
+	slices.Sort(ids)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !slices.Equal(ids, s.last) {
+		s.last = ids
+		s.count++
+	}
+}
+
+// take returns the number of changes since its last call.
+func (s *setChanges) take() (n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	n, s.count = s.count, 0
+	return n
 }
 
 // longest is the maximum of durations.
