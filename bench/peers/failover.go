@@ -1,146 +1,176 @@
 package main
 
 import (
-	"bufio"
-	"context"
 	"errors"
 	"fmt"
+	"log"
 	"math/rand/v2"
 	"os"
-	"os/exec"
-	"path/filepath"
-	"strconv"
-	"sync"
+	"slices"
+	"syscall"
 	"time"
-
-	"github.com/warmlog/warmlog/internal/testing/testport"
 )
 
-// maxSettle is the longest time for which a cluster works before its leader is ended. The time is random, because the
-// pause depends on how long ago the leader has last renewed its term.
-const maxSettle = 2 * time.Second
+const (
+	// defaultSettle is the shortest time for which the writers work before a fault. It lets the master's voter take
+	// the lead of the voters, as it has in a group that has run for long.
+	defaultSettle = 2 * time.Second
+	// defaultWatch outlasts the term and the DeadAfter of warmlog, whose ends could cause a second pause.
+	defaultWatch = 6 * time.Second
+	// recoveredAfter is the number of acknowledgements which shows that a cluster works again.
+	recoveredAfter = 8 * manyWriters
+	// maxAttempts limits the clusters that one round starts if their roles change before the fault.
+	maxAttempts = 3
+)
 
-// pause returns work that sends a signal to the leader of three processes. It measures the time from the last
-// acknowledgement of that leader to the first one of the next.
-func (b *bench) pause(signal os.Signal) work {
-	return func(s subject) (times []float64, err error) {
+// A target is the role of the process that a fault hits. The leader takes the appends. The coordinator is the second
+// leader that both subjects have: that of warmlog's voters, or of JetStream's meta group.
+type target int
+
+const (
+	theLeader target = iota
+	plainFollower
+	coordinatingFollower
+)
+
+// A fault is a signal to one of three processes.
+type fault struct {
+	name   string
+	target target
+	signal syscall.Signal
+}
+
+// roles has the indices of two processes, which may be the same one.
+type roles struct{ leader, coordinator int }
+
+// rolesOf fails unless exactly one replica claims each role, and all replicas keep up.
+func rolesOf(states []replicaState) (roles, error) {
+	var leaders, coordinators []int
+	for i, s := range states {
+		if s.Leads {
+			leaders = append(leaders, i)
+		}
+		if s.Coordinates {
+			coordinators = append(coordinators, i)
+		}
+	}
+	if len(leaders) != 1 || len(coordinators) != 1 || !states[leaders[0]].Whole {
+		return roles{}, fmt.Errorf("the cluster is not whole: its replicas report %+v", states)
+	}
+	return roles{leaders[0], coordinators[0]}, nil
+}
+
+// find returns the index of a process that is the target, if there is one.
+func (r roles) find(t target) (index int, found bool) {
+	switch t {
+	case theLeader:
+		return r.leader, true
+	case coordinatingFollower:
+		return r.coordinator, r.coordinator != r.leader
+	default:
+		followers := slices.DeleteFunc(rand.Perm(replicas), func(i int) bool {
+			return i == r.leader || i == r.coordinator
+		})
+		return followers[0], true
+	}
+}
+
+// An outage is what a fault has cost the writers in one round.
+type outage struct {
+	roles                      // at the moment of the fault
+	pause                      time.Duration
+	acknowledged, failed, lost int
+	firstError                 string
+}
+
+var errRolesChanged = errors.New("the roles have changed before the fault")
+
+// outages returns a function that runs one round of a fault. It has no result for a subject without replication.
+func (b *bench) outages(f fault) func(subject) ([]outage, error) {
+	return func(s subject) ([]outage, error) {
 		if s.openReplica == nil {
 			return nil, nil
 		}
-		dir, err := os.MkdirTemp(b.dir, "")
-		if err != nil {
-			return nil, err
-		}
-		defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-		var addresses []string
-		for range replicas {
-			address, release, err := testport.Reserve()
-			if err != nil {
-				return nil, err
+		for attempt := 1; ; attempt++ {
+			o, err := b.outage(s, f)
+			if errors.Is(err, errRolesChanged) && attempt < maxAttempts {
+				log.Printf("%s, %s: %v; starting another cluster", s.name, f.name, err)
+				continue
 			}
-			defer release()
-			addresses = append(addresses, address)
-		}
-		g := newProcessGroup()
-		defer g.close()
-		for i := range replicas {
-			args := append([]string{s.name, filepath.Join(dir, strconv.Itoa(i)), strconv.Itoa(i)}, addresses...)
-			if err := g.start(args); err != nil {
-				return nil, err
+			if o.failed > 0 {
+				log.Printf("%s, %s: %d appends have failed, the first with %q", s.name, f.name, o.failed, o.firstError)
 			}
+			return []outage{o}, err
 		}
-		d, err := g.endLeader(signal)
-		return per(d, 1), err
 	}
 }
 
-// A report is a line of a replica's process.
-type report struct {
-	from *os.Process
-	line string // lineAcknowledged, lineWhole, or empty after the end of the process
-	at   time.Time
-}
-
-// processGroup runs each replica in a process of its own, so that it can be killed.
-type processGroup struct {
-	ctx     context.Context // its end kills the processes
-	cancel  context.CancelFunc
-	reports chan report
-	running sync.WaitGroup
-}
-
-func newProcessGroup() *processGroup {
-	ctx, cancel := context.WithTimeout(context.Background(), clusterLimit)
-	return &processGroup{ctx: ctx, cancel: cancel, reports: make(chan report)}
-}
-
-func (g *processGroup) start(args []string) error {
-	self, err := os.Executable()
+// outage measures a fault at a new cluster.
+func (b *bench) outage(s subject, f fault) (_ outage, err error) {
+	dir, err := os.MkdirTemp(b.dir, "")
 	if err != nil {
-		return err
+		return outage{}, err
 	}
-	cmd := exec.CommandContext(g.ctx, self, args...)
-	cmd.Env, cmd.Stderr = append(os.Environ(), replicaVariable+"=1"), os.Stderr
-	output, err := cmd.StdoutPipe()
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	g := newProcessGroup()
+	defer g.close()
+	if err := g.start(replicaPlace{Subject: s.name, Dir: dir, Apart: f.target == coordinatingFollower}); err != nil {
+		return outage{}, err
+	}
+	r, victim, err := b.prepare(g, f.target)
 	if err != nil {
-		return err
+		return outage{}, err
 	}
-	if _, err := cmd.StdinPipe(); err != nil { // the replica ends with this pipe, also if this process is killed
-		return err
+	if err := g.hit(victim, f.signal); err != nil {
+		return outage{}, err
 	}
-	if err := cmd.Start(); err != nil {
-		return err
+	if f.target != theLeader {
+		time.Sleep(b.watch)
 	}
-	send := func(line string) {
-		select {
-		case g.reports <- report{cmd.Process, line, time.Now()}:
-		case <-g.ctx.Done():
+	if err := g.awaitAcknowledgements(recoveredAfter); err != nil {
+		return outage{}, err
+	}
+	stored, err := g.finish()
+	o := g.ledger.outage(stored)
+	o.roles = r
+	return o, err
+}
+
+// prepare returns when a fault is due: the writers are at work, and the victim has just confirmed its role.
+func (b *bench) prepare(g *processGroup, t target) (now roles, victim int, err error) {
+	arranged, err := arrange(g, t)
+	if err != nil {
+		return now, 0, err
+	}
+	if _, err := g.askAll(startWriters); err != nil {
+		return now, 0, err
+	}
+	if err := g.awaitAcknowledgements(recoveredAfter); err != nil {
+		return now, 0, err
+	}
+	// A pause depends on the time since the last renewal or heartbeat, which both subjects send once a second.
+	time.Sleep(b.settle + rand.N(time.Second))
+	if now, err = g.awaitRoles(); err != nil {
+		return now, 0, err
+	}
+	victim, found := now.find(t)
+	if !found || now.leader != arranged.leader {
+		return now, 0, fmt.Errorf("%w, from %+v to %+v", errRolesChanged, arranged, now)
+	}
+	return now, victim, nil
+}
+
+// arrange lets the leader step down until a process is the target.
+func arrange(g *processGroup, t target) (r roles, err error) {
+	err = retry(g.ctx, func() (err error) {
+		if r, err = g.awaitRoles(); err != nil {
+			return err
 		}
-	}
-	g.running.Go(func() {
-		for lines := bufio.NewScanner(output); lines.Scan(); {
-			send(lines.Text())
+		if _, found := r.find(t); found {
+			return nil
 		}
-		_ = cmd.Wait() // the process has printed its error
-		send("")
+		_, err = g.ask(r.leader, stepDown)
+		return errors.Join(errors.New("the leader is also the coordinator"), err)
 	})
-	return nil
-}
-
-func (g *processGroup) close() {
-	g.cancel()
-	g.running.Wait()
-}
-
-// endLeader waits until all replicas keep up, sends the signal to the leader, and returns the pause.
-func (g *processGroup) endLeader(signal os.Signal) (time.Duration, error) {
-	var (
-		due   time.Time   // of the signal; zero until the cluster is whole
-		ended *os.Process // that has got the signal
-		last  time.Time   // acknowledgement of that process
-	)
-	for {
-		var r report
-		select {
-		case r = <-g.reports:
-		case <-g.ctx.Done():
-			return 0, fmt.Errorf("no fail-over within %v", clusterLimit)
-		}
-		switch {
-		case r.line == "" && r.from != ended:
-			return 0, errors.New("a replica has ended by itself")
-		case r.line == lineWhole && due.IsZero():
-			due = r.at.Add(rand.N(maxSettle))
-		case r.line != lineAcknowledged, due.IsZero(), r.at.Before(due):
-		case ended == nil:
-			ended, last = r.from, r.at
-			if err := ended.Signal(signal); err != nil {
-				return 0, err
-			}
-		case r.from == ended:
-			last = r.at
-		default:
-			return r.at.Sub(last), nil
-		}
-	}
+	return r, err
 }

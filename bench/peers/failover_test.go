@@ -12,21 +12,89 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-func TestAnotherReplicaLeadsAfterASignal(t *testing.T) {
-	// Neither subject can notice a kill within a second. A shorter pause would be that between two ordinary appends.
-	for signal, atLeast := range map[os.Signal]time.Duration{syscall.SIGKILL: time.Second, syscall.SIGTERM: 0} {
+func TestAppendsGoOnAfterAFault(t *testing.T) {
+	for _, c := range []struct {
+		fault
+		atLeast time.Duration
+	}{
+		// Neither subject can notice a kill within a second. A shorter pause would be that between ordinary appends.
+		{fault{"leader killed", theLeader, syscall.SIGKILL}, time.Second},
+		{fault{"leader terminated", theLeader, syscall.SIGTERM}, 0},
+		{fault{"coordinator hangs", coordinatingFollower, syscall.SIGSTOP}, 0},
+	} {
 		for _, s := range subjects {
 			if s.openReplica == nil {
 				continue
 			}
-			t.Run(s.name+" "+signal.String(), func(t *testing.T) {
+			t.Run(s.name+" "+c.name, func(t *testing.T) {
 				t.Parallel()
 				b := bench{dir: t.TempDir()}
-				times, err := b.pause(signal)(s)
-				if err != nil || len(times) != 1 || time.Duration(times[0]) < atLeast {
-					t.Errorf("pauses of %v ns, error %v", times, err)
+				rounds, err := b.outages(c.fault)(s)
+				if err != nil {
+					t.Fatal(err)
+				}
+				if o := rounds[0]; o.pause <= c.atLeast || o.acknowledged < 2*recoveredAfter || o.lost > 0 {
+					t.Errorf("the outage is %+v", o)
 				}
 			})
+		}
+	}
+}
+
+func TestFaultHitsOnlyItsTarget(t *testing.T) {
+	leader, coordinator := replicaState{Leads: true, Whole: true}, replicaState{Coordinates: true}
+	r, err := rolesOf([]replicaState{coordinator, {}, leader})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for want, target := range []target{coordinatingFollower, plainFollower, theLeader} {
+		if got, found := r.find(target); got != want || !found {
+			t.Errorf("target %d is process %d (found: %v), want %d", target, got, found, want)
+		}
+	}
+	if _, found := (roles{1, 1}).find(coordinatingFollower); found {
+		t.Error("the leader counts as a coordinating follower")
+	}
+	for _, states := range [][]replicaState{
+		{leader, {}, {}}, {coordinator, {}, {}}, {leader, leader, coordinator}, {leader, coordinator, coordinator},
+		{{Leads: true}, coordinator, {}},
+	} {
+		if _, err := rolesOf(states); err == nil {
+			t.Errorf("%+v counts as a whole cluster", states)
+		}
+	}
+}
+
+func TestLedgerFindsPausesFailuresAndLosses(t *testing.T) {
+	var l ledger
+	l.note(appendResult{Number: 1, Error: "before the fault"}, time.Unix(0, 0))
+	l.note(appendResult{Number: 2, Took: time.Minute}, time.Unix(60, 0))
+	l.noteFault()
+	l.note(appendResult{Number: 3, Error: "first"}, time.Unix(61, 0))
+	l.note(appendResult{Number: 4, Error: "second"}, time.Unix(62, 0))
+	l.note(appendResult{Number: 5}, time.Unix(63, 0))
+	want := outage{pause: 3 * time.Second, acknowledged: 2, failed: 2, lost: 1, firstError: "first"}
+	if got := l.outage([]int{5, 5, 3}); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+	l.note(appendResult{Number: 6, Took: 4 * time.Second}, time.Unix(64, 0))
+	if got := l.outage(nil).pause; got != 4*time.Second {
+		t.Errorf("the pause is %v, although one writer has waited for 4s", got)
+	}
+}
+
+func TestRowOfAFaultSumsUpItsRounds(t *testing.T) {
+	rounds := []outage{
+		{pause: time.Second, acknowledged: 10, failed: 2},
+		{pause: 5 * time.Second, acknowledged: 20, lost: 1},
+		{pause: 2 * time.Second, acknowledged: 30, failed: 1, roles: roles{0, 1}},
+	}
+	for target, want := range map[target]string{
+		plainFollower: "2 s | 5 s | 3 | 60 | 1 | 2 of 3",
+		theLeader:     "2 s | 5 s | – | 60 | 1 | 2 of 3",
+	} {
+		if got := (fault{target: target}).cells(rounds); got != want {
+			t.Errorf("got %s, want %s", got, want)
 		}
 	}
 }

@@ -4,10 +4,15 @@ import (
 	"context"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 )
+
+// jetRequestLimit ends a request that is not measured, so that the caller can repeat it. Such a request may get no
+// answer while the servers elect a leader, or have not yet noticed that one of them is gone.
+const jetRequestLimit = 500 * time.Millisecond
 
 // jetReplica is a server, and a client that is connected to it in memory.
 type jetReplica struct {
@@ -16,11 +21,11 @@ type jetReplica struct {
 
 func openJetReplica(ctx context.Context, p replicaPlace) (replica, error) {
 	r := &jetReplica{jetCluster{ctx: ctx}}
-	own, err := netip.ParseAddrPort(p.addresses[p.index])
+	own, err := netip.ParseAddrPort(p.Addresses[p.Index])
 	if err != nil {
 		return nil, err
 	}
-	if err := r.startServer(p.dir, p.index, int(own.Port()), p.addresses); err != nil {
+	if err := r.startServer(p.Dir, p.Index, int(own.Port()), p.Addresses); err != nil {
 		return nil, err
 	}
 	if r.publisher, err = r.connect(func(*server.Server) bool { return true }); err != nil {
@@ -28,7 +33,7 @@ func openJetReplica(ctx context.Context, p replicaPlace) (replica, error) {
 	}
 	// The leader of the servers creates the stream, once it knows all of them.
 	return r, retry(ctx, func() error {
-		limited, cancel := context.WithTimeout(ctx, appendLimit)
+		limited, cancel := context.WithTimeout(ctx, jetRequestLimit)
 		defer cancel()
 		if len(r.servers[0].JetStreamClusterPeers()) == replicas {
 			_, err := r.publisher.CreateStream(limited, jetStreamConfig)
@@ -43,7 +48,11 @@ func (r *jetReplica) leads() bool {
 	return r.servers[0].JetStreamIsStreamLeader(server.DEFAULT_GLOBAL_ACCOUNT, topic)
 }
 
+func (r *jetReplica) coordinates(context.Context) bool { return r.servers[0].JetStreamIsLeader() }
+
 func (r *jetReplica) whole(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, jetRequestLimit)
+	defer cancel()
 	stream, err := r.publisher.Stream(ctx, topic)
 	if err != nil {
 		return false
@@ -53,9 +62,42 @@ func (r *jetReplica) whole(ctx context.Context) bool {
 	return len(others) == replicas-1 && !slices.ContainsFunc(others, behind)
 }
 
+func (r *jetReplica) stepDown(context.Context) error {
+	return r.servers[0].JetStreamStepdownStream(server.DEFAULT_GLOBAL_ACCOUNT, topic)
+}
+
 func (r *jetReplica) append(ctx context.Context, record []byte) error {
-	_, err := r.publisher.Publish(ctx, topic, record)
+	_, err := r.publisher.Publish(ctx, topic, record, jetstream.WithRetryAttempts(0))
 	return err
+}
+
+func (r *jetReplica) read(ctx context.Context, visit func([]byte)) error {
+	limited, cancel := context.WithTimeout(ctx, jetRequestLimit)
+	defer cancel()
+	consumer, err := r.publisher.CreateConsumer(limited, topic, jetstream.ConsumerConfig{
+		AckPolicy: jetstream.AckNonePolicy, MemoryStorage: true,
+	})
+	if err != nil {
+		return err
+	}
+	messages, err := consumer.Messages(jetstream.PullMaxMessages(jetPrefetch))
+	if err != nil {
+		return err
+	}
+	defer messages.Stop()
+	// The consumer may be at the follower, which applies the last records later. So the leader gives their number.
+	counts, err := r.stored()
+	if err != nil {
+		return err
+	}
+	for range counts[0] {
+		m, err := messages.Next(jetstream.NextMaxWait(2 * jetRequestLimit))
+		if err != nil {
+			return err
+		}
+		visit(m.Data())
+	}
+	return nil
 }
 
 func (r *jetReplica) stop() error { return r.Close() }

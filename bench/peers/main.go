@@ -21,7 +21,8 @@ type bench struct {
 	appendTime         time.Duration
 	dir, plots, format string
 	memory             memory
-	pauses             bool           // the table has the rows of fail-overs
+	pauses             bool           // the table of faults follows the first one
+	settle, watch      time.Duration  // for which the writers work before a fault, and after that of a follower
 	rows, stores       *regexp.Regexp // nil: all
 
 	fixtures map[fixtureKey]*fixture
@@ -29,7 +30,7 @@ type bench struct {
 
 func main() {
 	becomeReplica()
-	b := bench{memory: warm}
+	b := bench{memory: warm, settle: defaultSettle}
 	flag.IntVar(&b.logMiB, "log", 64, "size of each log in `MiB`")
 	flag.IntVar(&b.rounds, "rounds", 5, "number of rounds")
 	flag.DurationVar(&b.appendTime, "append-time", 150*time.Millisecond, "time limit for the appends of a subject in a round")
@@ -37,7 +38,8 @@ func main() {
 	flag.StringVar(&b.plots, "plots", ".", "`directory` for the plots; empty: the table only")
 	flag.StringVar(&b.format, "format", "svg", "format of the plots: svg or png")
 	flag.Var(&b.memory, "memory", "`state` of the free memory before appends: warm, idle or cold")
-	flag.BoolVar(&b.pauses, "pauses", true, "measure the pauses of fail-overs, which takes about three minutes")
+	flag.BoolVar(&b.pauses, "pauses", true, "measure the pauses after faults, which takes two minutes for each round")
+	flag.DurationVar(&b.watch, "watch", defaultWatch, "shortest time for which appends go on after a follower's fault")
 	flag.Func("rows", "measure only the rows that match a `regexp`, and draw no plots", compile(&b.rows))
 	flag.Func("stores", "measure only the subjects that match a `regexp`, and draw no plots", compile(&b.stores))
 	flag.Parse()
@@ -66,6 +68,9 @@ func (b *bench) run(out io.Writer) (err error) {
 	defer os.RemoveAll(b.dir)
 	b.fixtures = map[fixtureKey]*fixture{}
 	rows, err := b.table(out)
+	if err == nil {
+		err = b.faultTable(out)
+	}
 	if err != nil || b.plots == "" || b.rows != nil || b.stores != nil {
 		return err
 	}
@@ -89,9 +94,11 @@ func quantile(values []float64, q float64) float64 {
 	return slices.Sorted(slices.Values(values))[int(q*float64(len(values)))]
 }
 
-// measure alternates the subjects, so that a change of the machine's speed affects all of them.
-func (b *bench) measure(w work) (result, error) {
-	r := make(result, len(subjects))
+func (b *bench) measure(w work) (result, error) { return alternate(b, w) }
+
+// alternate lets the subjects take turns, so that a change of the machine's speed affects all of them.
+func alternate[T float64 | outage](b *bench, w func(subject) ([]T, error)) ([][]T, error) {
+	r := make([][]T, len(subjects))
 	for round := range b.rounds {
 		for turn := range subjects {
 			i := (round + turn) % len(subjects)
@@ -99,11 +106,11 @@ func (b *bench) measure(w work) (result, error) {
 				continue
 			}
 			runtime.GC()
-			times, err := w(subjects[i])
+			values, err := w(subjects[i])
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", subjects[i].name, err)
 			}
-			r[i] = append(r[i], times...)
+			r[i] = append(r[i], values...)
 		}
 	}
 	return r, nil

@@ -7,7 +7,6 @@ import (
 	"runtime"
 	"slices"
 	"strings"
-	"syscall"
 )
 
 // The plots repeat these rows with other record sizes.
@@ -48,10 +47,10 @@ func (b *bench) table(out io.Writer) (map[string]result, error) {
 		{"3 replicas: consume a stream", b.replicated(b.records(tableSize), clusterRun.stream)},
 		{"3 replicas: take and acknowledge a job, 8 workers", b.replicated(b.records(tableSize)/4, clusterRun.jobs)},
 	}
-	if b.pauses {
-		rows = append(rows,
-			row{"3 processes: pause after the leader is killed", b.pause(syscall.SIGKILL)},
-			row{"3 processes: pause after SIGTERM to the leader", b.pause(syscall.SIGTERM)})
+	rows = slices.DeleteFunc(rows, func(r row) bool { return !selects(b.rows, r.name) })
+	results := map[string]result{}
+	if len(rows) == 0 {
+		return results, nil
 	}
 	fmt.Fprintf(out, "Time per record, job, read or open. Records of 1 KiB, logs of %d MiB, %s memory, ",
 		b.logMiB, b.memory)
@@ -62,11 +61,7 @@ func (b *bench) table(out io.Writer) (map[string]result, error) {
 	}
 	fmt.Fprintf(out, " winner | warmlog / best peer |\n| --- |%s --- | ---: |\n",
 		strings.Repeat(" ---: |", len(subjects)))
-	results := map[string]result{}
 	for _, row := range rows {
-		if !selects(b.rows, row.name) {
-			continue
-		}
 		r, err := b.measure(row.work)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", row.name, err)

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 
+	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
 	"github.com/warmlog/warmlog/replication"
@@ -14,39 +16,78 @@ import (
 
 // warmlogReplica is a node with a voter of its own.
 type warmlogReplica struct {
-	node  *node.Node
-	lease *raftlease.Lease
+	node    *node.Node
+	voter   *raftlease.Lease
+	address string           // of the voter
+	lease   *raftlease.Lease // that the node uses
 }
 
-func openWarmlogReplica(ctx context.Context, p replicaPlace) (replica, error) {
-	lease, err := raftlease.Open(raftlease.Options{
-		Voters: p.addresses, Listen: p.addresses[p.index], Dir: filepath.Join(p.dir, "voter"),
+func openWarmlogReplica(ctx context.Context, p replicaPlace) (_ replica, err error) {
+	r := warmlogReplica{address: p.Addresses[p.Index]}
+	r.voter, err = raftlease.Open(raftlease.Options{
+		Voters: p.Addresses, Listen: r.address, Dir: filepath.Join(p.Dir, "voter"),
 	})
 	if err != nil {
 		return nil, err
 	}
-	n, err := node.Open(ctx, p.dir, node.Options{
-		ClientAddress: fmt.Sprint("node", p.index),
-		Replication:   replication.Options{Listen: loopback + ":0", Acks: 1, Lease: lease, Init: p.index == 0},
+	r.lease = r.voter
+	if p.Apart {
+		// The voter in the master's Lease would take the lead of the voters. As an arbiter, it belongs to no node.
+		if r.lease, err = raftlease.Open(raftlease.Options{Voters: p.Addresses}); err != nil {
+			return nil, errors.Join(err, r.voter.Close())
+		}
+	}
+	r.node, err = node.Open(ctx, p.Dir, node.Options{
+		ClientAddress: fmt.Sprint("node", p.Index),
+		Replication:   replication.Options{Listen: loopback + ":0", Acks: 1, Lease: r.lease, Init: p.Index == 0},
 	})
 	if err != nil {
-		return nil, errors.Join(err, lease.Close())
+		return nil, errors.Join(err, r.lease.Close(), r.voter.Close())
 	}
-	return warmlogReplica{n, lease}, nil
+	return r, nil
 }
 
 func (r warmlogReplica) leads() bool { return r.node.Replication().Status().Accepts }
 
+func (r warmlogReplica) coordinates(ctx context.Context) bool {
+	voters, err := r.voter.Voters(ctx)
+	isOwnLeader := func(v raftlease.Voter) bool { return v.Leads && v.Address == r.address }
+	return err == nil && slices.ContainsFunc(voters, isOwnLeader)
+}
+
 func (r warmlogReplica) whole(ctx context.Context) bool {
+	voters, err := r.voter.Voters(ctx)
+	if err != nil || slices.ContainsFunc(voters, func(v raftlease.Voter) bool { return !v.Votes || !v.Answers }) {
+		return false
+	}
 	c, err := r.lease.Watch(ctx, 0)
 	return err == nil && len(c.InSync) == replicas
 }
+
+func (r warmlogReplica) stepDown(ctx context.Context) error { return r.node.HandOver(ctx) }
 
 func (r warmlogReplica) append(ctx context.Context, record []byte) error {
 	_, err := r.node.Append(ctx, &message.Message{Topic: topic, Body: record})
 	return err
 }
 
+func (r warmlogReplica) read(ctx context.Context, visit func([]byte)) error {
+	end, err := r.node.Store().QueueEnd(ctx, topic, 0)
+	if err != nil || end == 0 {
+		return err
+	}
+	for item, err := range r.node.Store().FollowFrom(ctx, topic, 0, warmlog.Position{}) {
+		if err != nil {
+			return err
+		}
+		visit(item.Body())
+		if item.Next >= end {
+			break
+		}
+	}
+	return nil
+}
+
 func (r warmlogReplica) stop() error {
-	return errors.Join(r.node.HandOver(context.Background()), r.node.Close(), r.lease.Close())
+	return errors.Join(r.node.HandOver(context.Background()), r.node.Close(), r.lease.Close(), r.voter.Close())
 }
