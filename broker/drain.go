@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,7 +35,10 @@ func (b *Broker) Drain(ctx context.Context, period time.Duration) error {
 			break
 		}
 		if time.Since(began) >= successorWait || !wake.Pause(ctx, handOverRetry) {
-			return fmt.Errorf("drain: %w", cmp.Or(ctx.Err(), err))
+			if ended := ctx.Err(); ended != nil && !errors.Is(err, ended) {
+				err = wake.Explain(ended, err.Error())
+			}
+			return fmt.Errorf("drain: %w", err)
 		}
 	}
 	led := b.lastLed.Load()
@@ -63,7 +65,7 @@ func (b *Broker) forwardUntil(ctx context.Context, end time.Time) error {
 			return err
 		}
 		if !wake.Pause(wait, handOverRetry) { // the other brokers connect first
-			return ctx.Err()
+			return wake.Explain(ctx.Err(), "the broker has handed over, but clients may still have its old route")
 		}
 		_ = b.handOver(wait) // without a successor, this broker serves the producers itself
 	}

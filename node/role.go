@@ -107,6 +107,8 @@ func (n *Node) refuseAsSlave() error {
 // Ready waits until this node is a master that accepts messages and commits. That includes the slaves that
 // Options.Replication.Acks demands, so open them before you wait.
 //
+// At the deadline of ctx, the error wraps context.DeadlineExceeded, and says what the node has waited for.
+//
 // For the role alone, read [Node.Status] or set Options.RoleChanged. Replication().Ready waits for the role.
 func (n *Node) Ready(ctx context.Context) error { return n.lifecycle.AwaitAppends(ctx) }
 

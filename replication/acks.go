@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
@@ -61,7 +62,7 @@ func (n *Node) changeAcks(ctx context.Context, acks int, e core.Event) error {
 	}
 	before, wasOpen := n.master.following(), n.master.open.Load()
 	if err := n.driver.step(ctx, e); err != nil {
-		return err
+		return wake.Explain(err, busyDriver)
 	}
 	ctx, cancel := context.WithTimeout(ctx, reconnectWait)
 	defer cancel()

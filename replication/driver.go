@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
@@ -128,7 +129,7 @@ func (d *driver) request(ctx context.Context, kind core.Request, e core.Event) e
 	case <-ctx.Done():
 	}
 	if err := ctx.Err(); err != nil {
-		return err
+		return wake.Explain(err, "the request has not begun, and an earlier one may still run")
 	}
 	select {
 	case abandoned := <-r.done:
@@ -143,10 +144,11 @@ func (d *driver) request(ctx context.Context, kind core.Request, e core.Event) e
 		return ErrClosed
 	case <-ctx.Done():
 	}
+	err := wake.Explain(ctx.Err(), d.whyPending(kind)) // before Cancel ends the attempt that has the reason
 	if kind == core.ToPromote {
 		_ = d.step(d.n.ctx, core.Cancel{Err: ctx.Err()})
 	}
-	return ctx.Err()
+	return err
 }
 
 // handle delivers an event between two observations. It returns the refusal of the event, or the failure of a change.

@@ -152,13 +152,18 @@ func (n *Node) isFaultOver(kind fault.Kind, subject string) bool {
 // whyNoMaster returns why this slave does not follow a master, or nil if it does.
 func (n *Node) whyNoMaster() error {
 	link, view, failure := n.following.Load().link(), n.driver.view(), n.unfollowed.Load()
+	unelected := n.whyNoElection()
 	switch {
 	case link.Connected && strings.HasPrefix(link.State, "follows"):
 		return nil
+	case view.Waiting != "" && n.driver.lease.whyUnread() != nil:
+		return fmt.Errorf("%s; %w", view.Waiting, unelected)
 	case view.Waiting != "":
 		return errors.New(view.Waiting)
-	case view.Unelected != nil:
-		return fmt.Errorf("no node is elected, and this one cannot be: %w", view.Unelected)
+	case unelected != nil && view.Unelected == nil && failure != nil && failure.address != "":
+		return fmt.Errorf("%w; %w", failure.err, unelected) // the last known master may still lead, and refuse
+	case unelected != nil:
+		return unelected
 	case failure == nil || link.Connected && !failure.isRecent():
 		return errors.New(cmp.Or(link.State, "it looks for its master"))
 	}

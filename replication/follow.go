@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/base/fault"
+	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
@@ -21,7 +22,7 @@ func (n *Node) Follow(ctx context.Context, master func() string) error {
 		return errors.New("replication: the lease chooses the master of this node")
 	}
 	n.configured.Store(&master)
-	return n.driver.step(ctx, core.Demote{})
+	return wake.Explain(n.driver.step(ctx, core.Demote{}), busyDriver)
 }
 
 // masterAddresses returns the addresses at which a slave looks for its master: the one that the core has named, and the

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/base/fault"
+	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
@@ -17,6 +18,7 @@ type leaseClient struct {
 	refreshes chan chan<- error // of callers that need the current state
 	// unreadable is the error of the last read, or nil. A read can take longer than a fault is remembered.
 	unreadable atomic.Pointer[error]
+	wasRead    atomic.Bool // a read has succeeded since the start
 
 	mu   sync.Mutex
 	last map[string]leaseRequest // by the subject of its fault; guarded by mu
@@ -39,6 +41,7 @@ func (c *leaseClient) watch() {
 	for n.ctx.Err() == nil {
 		next, waiter, err := c.next(last)
 		if err == nil {
+			c.wasRead.Store(true)
 			c.unreadable.Store(nil)
 			_ = n.driver.step(n.ctx, core.Watched{Cluster: next.toCore()})
 		}
@@ -94,7 +97,7 @@ func (c *leaseClient) refresh(ctx context.Context) error {
 		case err := <-result:
 			return err
 		case <-ctx.Done():
-			return ctx.Err()
+			return wake.Explain(ctx.Err(), "the lease cannot be read: "+c.obstacle().Error())
 		case <-c.n.ctx.Done():
 			return ErrClosed
 		}

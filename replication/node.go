@@ -260,14 +260,14 @@ func (n *Node) IsMaster() bool { return n.leading.Load() }
 
 // Ready waits until the node is a master that has finished starting. With Options.Acks, appends still fail with
 // [ErrTooFew] until enough slaves follow: before the first append, call [Node.WaitForSlaves] instead. The error is that
-// of ctx, or [ErrClosed].
+// of ctx, or [ErrClosed]. After a timeout, [Status].State says what the node waits for.
 func (n *Node) Ready(ctx context.Context) error { return n.wait(ctx, n.master.open.Load) }
 
 // AcceptedFrom returns the physical offset from which on this master has accepted messages, since it is ready.
 func (n *Node) AcceptedFrom() int64 { return n.master.from.Load() }
 
 // WaitForSlaves waits until the master accepts messages and at least Options.Acks slaves follow closely. The
-// error is that of ctx, or [ErrClosed].
+// error is that of ctx, or [ErrClosed]. After a timeout, [Status].State says what the node waits for.
 func (n *Node) WaitForSlaves(ctx context.Context) error {
 	return n.wait(ctx, func() bool { return n.master.open.Load() && n.master.admit() == nil })
 }

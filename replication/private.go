@@ -21,3 +21,5 @@ func (p privateNode) MayFollowLoss() bool { return p.n.state.get().Epochs.Last()
 func (p privateNode) Outdated(document string) error { return p.n.outdated(document) }
 
 func (p privateNode) Supplier(name string) remote.Supplier { return p.n.supplier(name) }
+
+func (p privateNode) WhyNotAccepting() string { return p.n.whyNotAccepting() }

@@ -122,6 +122,8 @@ func (n *Node) Status() Status {
 	s.State, s.Master = cmp.Or(link.State, "looks for its master"), &link
 	if waiting := n.driver.view().Waiting; waiting != "" {
 		s.State = "takes over: " + waiting
+	} else if err := n.whyNoElection(); err != nil && !link.Connected {
+		s.State += "; " + err.Error()
 	}
 	if to := master.written.Load(); to >= 0 && link.Connected {
 		behind := max(0, to-ends.Written)

@@ -13,6 +13,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/warmlog/warmlog/internal/base/wake"
 )
 
 // pool sends requests to the members of etcd that answer. etcd's own client takes turns among all members that accept
@@ -92,7 +94,7 @@ func hedge[T response](ctx context.Context, p *pool, request sender[T]) (T, erro
 			if reason != nil {
 				return none, fmt.Errorf("%w, and another member has failed: %v", ctx.Err(), reason)
 			}
-			return none, ctx.Err()
+			return none, wake.Explain(ctx.Err(), "no member answers")
 		case <-next.C:
 			go send((first + sent) % len(p.members))
 			if sent++; sent < len(p.members) {

@@ -17,6 +17,8 @@ import (
 // called concurrently. Those of [replication.Lease] repeat a request until the voters have answered, for the duration
 // of a TTL at most.
 type Lease struct {
+	votingAccess
+
 	o     Options
 	book  book
 	voter *voter // nil: this process has none
@@ -41,6 +43,7 @@ func Open(o Options) (*Lease, error) {
 		return nil, fmt.Errorf("raftlease: %w", err)
 	}
 	l := &Lease{o: o}
+	l.votingAccess = newInquiry(l)
 	if o.Listen != "" {
 		if l.voter, err = openVoter(&l.o, &l.book); err != nil {
 			return nil, fmt.Errorf("raftlease: %w", err)

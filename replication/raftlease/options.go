@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/node/network"
+	"github.com/warmlog/warmlog/internal/node/voting"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/replication/internal/secret"
 )
@@ -31,7 +32,7 @@ type Options struct {
 	Dir string
 
 	// Cluster is the name of the group, as in [replication.Options]. Voters refuse those of another cluster. The
-	// default is "default", so the commands "warmlog voters", "cluster" and "arbiter" then need --cluster default.
+	// default is "default". The commands "warmlog voters", "cluster" and "arbiter" need --cluster for any other name.
 	Cluster string
 
 	// TTL is the time until another node can lead after this one has failed as the master; 0: 4 s. The minimum is 1 s.
@@ -108,7 +109,7 @@ func isPlain(text string) bool {
 // withDefaults returns a copy with the defaults filled in, or what is wrong.
 func (o Options) withDefaults() (Options, error) {
 	o.Voters = slices.Clone(o.Voters)
-	o.Cluster = cmp.Or(o.Cluster, "default")
+	o.Cluster = cmp.Or(o.Cluster, voting.EmbeddedCluster)
 	o.TTL = cmp.Or(o.TTL, defaultTTL)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if err := checkVoters(o.Voters); err != nil {

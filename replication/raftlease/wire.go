@@ -15,6 +15,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/node/network"
 	"github.com/warmlog/warmlog/replication/internal/secret"
 )
@@ -141,7 +142,7 @@ func exchange(ctx context.Context, conn net.Conn, r *request) (*response, error)
 		answer, err = receive[response](conn, maxFrame)
 	}
 	if !stop() {
-		return nil, ctx.Err()
+		return nil, wake.Explain(ctx.Err(), "the voter does not answer")
 	}
 	return answer, err
 }
@@ -171,7 +172,7 @@ func (o *Options) connect(ctx context.Context, address string) (net.Conn, error)
 		err = o.greet(conn)
 	}
 	if !stop() {
-		err = ctx.Err()
+		err = wake.Explain(ctx.Err(), "it accepts the connection, but does not answer")
 	}
 	if err != nil {
 		_ = plain.Close()

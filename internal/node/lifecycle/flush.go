@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -41,7 +42,7 @@ func (n *Node) flushTable(ctx context.Context) error {
 		request = n.offsets.RequestFlush() // first: the nodes write at the same time
 	}
 	if err := n.offsets.SyncTable(ctx); err != nil {
-		return cmp.Or(n.CheckOpen(), err)
+		return cmp.Or(n.CheckOpen(), wake.Explain(err, "the offsets are not on the disk yet"))
 	}
 	if request == 0 {
 		return nil
@@ -60,7 +61,7 @@ func (n *Node) awaitOthers(ctx context.Context, request int64) error {
 			return nil
 		}
 		if err := cmp.Or(n.CheckOpen(), ctx.Err()); err != nil {
-			return err
+			return wake.Explain(err, "the offsets are saved at this node, but too few others have confirmed them")
 		}
 	}
 	return fmt.Errorf("the offsets are saved at this node, but %w (%v)", replication.ErrNotHeld, timeout)

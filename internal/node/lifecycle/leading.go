@@ -5,6 +5,8 @@ import (
 	"errors"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/base/private"
+	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -12,11 +14,8 @@ import (
 // AwaitAppends is [Node.Ready], and also waits for the slaves that appends need.
 func (n *Node) AwaitAppends(ctx context.Context) error {
 	for {
-		err := n.replication.WaitForSlaves(ctx)
-		if errors.Is(err, replication.ErrClosed) {
-			return warmlog.ErrClosed
-		} else if err != nil {
-			return err
+		if err := n.replication.WaitForSlaves(ctx); err != nil {
+			return n.notReady(err)
 		}
 		// Collecting the offsets takes up to seconds, in which a slave can leave.
 		if err := n.Ready(ctx); err != nil || parts.Of(n.store).ReplicasRefusal() == nil {
@@ -27,20 +26,25 @@ func (n *Node) AwaitAppends(ctx context.Context) error {
 
 // Ready waits until this node is a master that has begun its term and accepts commits. It may lack slaves.
 func (n *Node) Ready(ctx context.Context) error {
-	err := n.replication.Ready(ctx)
-	if errors.Is(err, replication.ErrClosed) {
-		return warmlog.ErrClosed
-	} else if err != nil {
-		return err
+	if err := n.replication.Ready(ctx); err != nil {
+		return n.notReady(err)
 	}
 	select {
 	case <-n.offsets.Prepared():
 		return nil
 	case <-ctx.Done():
-		return ctx.Err()
+		return wake.Explain(ctx.Err(), "the master still collects the offsets of its consumer groups")
 	case <-n.ctx.Done():
 		return warmlog.ErrClosed
 	}
+}
+
+// notReady returns the error for a failed wait of replication, which promises the plain error of its context.
+func (n *Node) notReady(err error) error {
+	if errors.Is(err, replication.ErrClosed) {
+		return warmlog.ErrClosed
+	}
+	return wake.Explain(err, "the node accepts no messages: "+private.Of(n.replication).WhyNotAccepting())
 }
 
 // Promote makes a slave the master, and tells the other nodes: see [replication.Node.Promote].
@@ -66,6 +70,9 @@ func (n *Node) HandOver(ctx context.Context) error {
 		ledger.SaveProgress(ctx)
 	}
 	n.deliverOffsets(ctx)
+	if err := ctx.Err(); err != nil && n.CheckOpen() == nil {
+		return wake.Explain(err, "the hand-over has not begun, because the slaves have not confirmed the last offsets")
+	}
 	err := n.replication.HandOver(ctx)
 	if errors.Is(err, replication.ErrClosed) {
 		return warmlog.ErrClosed

@@ -1,0 +1,36 @@
+// Package voting lets replication and the tool ask a lease of package raftlease what it knows about its voters. That
+// needs neither an exported name there, nor an import of Raft in replication.
+package voting
+
+import "context"
+
+// The two names that a cluster can have by default. Voters have stored them, so neither can change.
+const (
+	// BrokerCluster is that of brokers without --cluster and --broker-name.
+	BrokerCluster = "DefaultCluster/broker-a"
+	// EmbeddedCluster is that of programs without Options.Cluster.
+	EmbeddedCluster = "default"
+)
+
+// View has the methods of a lease that only this module calls.
+type View interface {
+	// Obstacle returns why a running request has no answer yet. It does not wait.
+	Obstacle() error
+	// FindCluster returns which of the two default names the other voters have, or the name of the lease if none of
+	// them answers. The result is final once the voter of the lease belongs to a group.
+	FindCluster(ctx context.Context) (name string, isFinal bool)
+}
+
+// Viewer is a lease that embeds an [Access].
+type Viewer interface{ votingView() View }
+
+// Access adds no exported name to the lease that embeds it.
+type Access struct{ view View }
+
+// NewAccess returns the access to a view.
+func NewAccess(view View) Access { return Access{view} }
+
+func (a Access) votingView() View { return a.view }
+
+// Of returns the view of a lease.
+func Of(lease Viewer) View { return lease.votingView() }
