@@ -32,7 +32,10 @@ two brokers need a third voter to replace a master that has failed. Run it on a 
 
 Give it the --lease, the secret and the TLS of the brokers. If they have --cluster or
 --broker-name, give it both as --cluster. Each broker group needs an arbiter of its own.
-docs/replication.md#changing-the-voters shows how to add, replace and remove voters.`,
+docs/replication.md#changing-the-voters shows how to add, replace and remove voters.
+
+Without --cluster, a new arbiter also joins the voters of a program that sets no cluster. If
+the program runs no voter itself, give its arbiters --cluster default.`,
 		Example: `  warmlog arbiter --dir /data/arbiter --lease raft://a:10913,b:10913,c:10913 --voter :10913
   warmlog arbiter --dir /data/arbiter --lease raft://a:10913,b:10913,c:10913 --voter :10913 --cluster Shop/shop-a`,
 		Args: cobra.NoArgs,
@@ -61,20 +64,25 @@ func (a *app) runArbiter(ctx context.Context, f *arbiterFlags) error {
 		return err
 	}
 	user.dir, user.logger = f.dir, a.logger(slog.LevelInfo)
-	lease, err := f.lease.openVoters(user)
-	if err != nil {
+	ctx, stop := a.untilEOF(ctx, f.untilEOF)
+	defer stop()
+	v := arbiterVoter{flags: &f.lease, user: user, isFinal: f.changed("cluster")}
+	if err := v.open(ctx); err != nil {
+		return err
+	}
+	if err := v.adoptCluster(ctx); err != nil {
 		return err
 	}
 	if a.json {
-		_ = writeJSON(a.out, arbiterJSON{f.cluster, f.lease.voter})
+		_ = writeJSON(a.out, arbiterJSON{v.user.cluster, f.lease.voter})
 	} else {
-		printf(a.out, "arbiter of %s at %s\n", printable(f.cluster), printable(f.lease.voter))
+		printf(a.out, "arbiter of %s at %s\n", printable(v.user.cluster), printable(f.lease.voter))
 	}
 	a.flush()
-	ctx, stop := a.untilEOF(ctx, f.untilEOF)
-	defer stop()
-	logFaults(ctx, lease.Fault, user.logger)
-	return a.newShutdown(defaultGrace, leaseStep).run(ctx, lease.Close)
+	if err := v.run(ctx); err != nil {
+		return err
+	}
+	return a.newShutdown(defaultGrace, leaseStep).run(ctx, v.lease.Close)
 }
 
 // logFaults logs the beginning and the end of each fault of the voters, until ctx ends. An arbiter has no node that

@@ -93,23 +93,14 @@ func (f *brokerFlags) use(cmd *cobra.Command, run func(*client) error) error {
 	return run(c)
 }
 
-// useMaster is use for a command that only a master carries out.
-func (f *brokerFlags) useMaster(cmd *cobra.Command, run func(*client) error) error {
-	return f.use(cmd, func(c *client) error {
-		if c.isAtSlave() {
-			return c.referToMaster()
-		}
-		return run(c)
-	})
-}
-
 // client is the connection of a command with a running broker.
 //
 // A request has no deadline, because a promotion or a trim can take minutes. Instead the client goes on asking for the
 // state of the broker, and gives up when that gets no answer.
 type client struct {
 	*brokerFlags
-	conn *remoting.Conn
+	options remoting.Options // for a further connection: a file with a password may be a pipe, which is read once
+	conn    *remoting.Conn
 	// greeting is the first answer to GET_BROKER_HA_STATUS. It can be a refusal.
 	greeting *remoting.Command
 
@@ -135,10 +126,16 @@ func (f *brokerFlags) connect(ctx context.Context) (_ *client, err error) {
 	if o.TLS == nil {
 		o.TLS = &tls.Config{InsecureSkipVerify: true} // the default certificate of a broker is self-signed
 	}
-	o.TLS.ServerName, _, _ = net.SplitHostPort(f.address) // check has parsed it
+	return f.dial(ctx, o)
+}
+
+// dial is connect with the contents of the files.
+func (f *brokerFlags) dial(ctx context.Context, o remoting.Options) (_ *client, err error) {
+	o.TLS = o.TLS.Clone()
+	o.TLS.ServerName, _, _ = net.SplitHostPort(f.address) // the dial reports a malformed address
 	first, cancel := context.WithTimeout(ctx, f.timeout)
 	defer cancel()
-	c := &client{brokerFlags: f}
+	c := &client{brokerFlags: f, options: o}
 	if c.conn, err = remoting.Dial(first, f.address, o); err != nil {
 		return nil, f.connectError(err)
 	}

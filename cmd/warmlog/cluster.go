@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/warmlog/warmlog/internal/node/voting"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -88,22 +89,34 @@ broker is down or cut off, the snapshot's old in-sync set could elect one that l
 // clusterTimeout limits the wait for the voters or for etcd.
 const clusterTimeout = 5 * time.Second
 
-func (a *app) runCluster(ctx context.Context, f *groupFlags) error {
-	name := f.cluster
-	user, err := f.user()
+// read returns the state of the lease of a cluster.
+func (f *leaseFlags) read(ctx context.Context, user leaseUser) (replication.Cluster, error) {
+	lease, err := f.open(user)
 	if err != nil {
-		return err
-	}
-	lease, err := f.lease.open(user)
-	if err != nil {
-		return err
+		return replication.Cluster{}, err
 	}
 	defer lease.Close()
 	ctx, cancel := context.WithTimeout(ctx, clusterTimeout)
 	defer cancel()
-	c, err := lease.Watch(ctx, 0)
+	return lease.Watch(ctx, 0)
+}
+
+func (a *app) runCluster(ctx context.Context, f *groupFlags) error {
+	user, err := f.findUser(ctx)
 	if err != nil {
 		return err
+	}
+	name := user.cluster
+	c, err := f.lease.read(ctx, user)
+	if err != nil {
+		return err
+	}
+	// etcd answers for any name, so only its keys show which default is in use. The user may lack access to the second.
+	if len(c.InSync) == 0 && f.lease.voters == nil && !f.changed("cluster") {
+		user.cluster = voting.EmbeddedCluster
+		if other, err := f.lease.read(ctx, user); err == nil && len(other.InSync) > 0 {
+			name, c = user.cluster, other
+		}
 	}
 	if len(c.InSync) == 0 {
 		return fmt.Errorf("cluster %s has never had a leader", name)

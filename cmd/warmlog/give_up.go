@@ -29,12 +29,12 @@ names. Without --force the command changes nothing.
 With --force the readers skip those messages, also after a restart or a fail-over. If the node
 connects again after all, the messages that it still has can be read again.
 
-Run the command at the master. With access control it needs a super user.`,
+From a slave the command follows to the master. With access control it needs a super user.`,
 		Example: `  warmlog give-up broker-1 --broker 127.0.0.1:10911
   warmlog give-up broker-1 --broker 127.0.0.1:10911 --force`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return broker.useMaster(cmd, func(c *client) error { return a.runGiveUp(c, args[0], force) })
+			return a.useMaster(cmd, &broker, func(c *client) error { return a.runGiveUp(c, args[0], force) })
 		},
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "give the node up, and lose the listed messages")

@@ -24,7 +24,8 @@ func TestGiveUpSaysWhatIsLostAndNeedsForce(t *testing.T) {
 	awaitStatus(t, first, `\nsource +broker-1\n`)
 	wantRefused(t, exitFailed, "is connected", at(first.Address, "give-up broker-1 --force")...)
 	wantRefused(t, exitFailed, `the sources are: "broker-1"`, at(first.Address, "give-up broker-2")...)
-	wantRefused(t, exitFailed, "at its master", at(second.Address, "give-up broker-1")...)
+	awaitStatus(t, second, first.Address)
+	wantRefused(t, exitFailed, "is connected", at(second.Address, "give-up broker-1 --force")...)
 
 	slave.kill()
 	const waits = `condition +source-absent: .*"broker-1".*'warmlog give-up'`

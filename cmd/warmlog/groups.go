@@ -77,7 +77,7 @@ It can delete only a few hundred other groups or users, until retention has dele
 		Example: `  warmlog groups delete billing --broker 127.0.0.1:10911`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return broker.useMaster(cmd, func(c *client) error { return a.runDeleteGroup(c, args[0], force) })
+			return a.useMaster(cmd, &broker, func(c *client) error { return a.runDeleteGroup(c, args[0], force) })
 		},
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "delete the group although consumers are connected")

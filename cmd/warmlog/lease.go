@@ -12,9 +12,11 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/internal/base/typed"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/node/voting"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/replication/etcdlease"
 	"github.com/warmlog/warmlog/replication/raftlease"
@@ -25,7 +27,7 @@ const (
 	etcdScheme = "etcd://"
 
 	// defaultCluster is the name of the lease of brokers without --cluster and --broker-name.
-	defaultCluster = "DefaultCluster/broker-a"
+	defaultCluster = voting.BrokerCluster
 
 	// The shortest leases that the packages accept.
 	minRaftTTL = time.Second
@@ -162,6 +164,24 @@ func (f *leaseFlags) open(u leaseUser) (openLease, error) {
 	return etcdlease.Open(o)
 }
 
+// openForBroker returns the lease of a broker, or nil without --lease. It waits for the host names that it needs.
+func (f *leaseFlags) openForBroker(ctx context.Context, o *broker.Options) (openLease, error) {
+	if f.url == "" {
+		return nil, nil
+	}
+	if f.etcd.user != "" { // the login needs a member at once, and its error does not show a failed lookup
+		hosts := make([]string, len(f.endpoints))
+		for i, endpoint := range f.endpoints {
+			hosts[i], _, _ = net.SplitHostPort(endpoint) // check has parsed it
+		}
+		if err := awaitName(ctx, o.Logger, hosts...); err != nil {
+			return nil, err
+		}
+	}
+	u := leaseUser{cluster: o.Cluster + "/" + o.Name, dir: o.Dir, security: o.Security, logger: o.Logger}
+	return whenResolved(ctx, o.Logger, func() (openLease, error) { return f.openWithin(ctx, u, o.Store.LockWait) })
+}
+
 // openWithin is open for a broker with --wait. The process that has the store also has the directory of the voter.
 func (f *leaseFlags) openWithin(ctx context.Context, u leaseUser, wait time.Duration) (openLease, error) {
 	const poll = 20 * time.Millisecond
@@ -200,6 +220,7 @@ type groupFlags struct {
 	lease    leaseFlags
 	cluster  string
 	security securityFlags
+	changed  func(flag string) bool
 }
 
 // register adds the flags of a command that works with both leases.
@@ -216,7 +237,9 @@ func (f *groupFlags) registerForVoters(cmd *cobra.Command) {
 
 func (f *groupFlags) registerGroup(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.cluster, "cluster", defaultCluster,
-		"name of the cluster: --cluster and --broker-name of its brokers")
+		"name of the cluster: --cluster and --broker-name of its brokers, or Options.Cluster of a program; "+
+			`without the flag, a program's "default" is found, too`)
+	f.changed = cmd.Flags().Changed
 	f.security.registerFiles(cmd)
 	_ = cmd.MarkFlagRequired("lease")
 }
@@ -250,4 +273,18 @@ func (f *groupFlags) checkForVoters() error {
 func (f *groupFlags) user() (leaseUser, error) {
 	security, err := f.security.load()
 	return leaseUser{cluster: f.cluster, security: security}, err
+}
+
+// findUser is user for a command that only asks. Without --cluster it takes the default name that the voters have.
+func (f *groupFlags) findUser(ctx context.Context) (leaseUser, error) {
+	user, err := f.user()
+	if err != nil || f.changed("cluster") || f.lease.voters == nil {
+		return user, err
+	}
+	lease, err := f.lease.openVoters(user)
+	if err != nil {
+		return user, err
+	}
+	user.cluster, _ = voting.Of(lease).FindCluster(ctx)
+	return user, lease.Close()
 }

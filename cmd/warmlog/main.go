@@ -83,7 +83,7 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 		}
 	}
 	switch {
-	case err == nil:
+	case err == nil, errors.Is(err, errStopped):
 		return exitGood
 	case errors.Is(err, errReported):
 		return exitFailed
@@ -120,7 +120,8 @@ and queries as a broker does, and checks all files.
 
 Only append, trim, repair, restore, master, replicate, serve and demo write to a store. status,
 lags, promote, in-sync, reset, trim, topics, groups, users and send work at a running broker,
-which --broker names.
+which --broker names. If that is a slave, a change of the whole group follows to its master.
+status, lags, promote, in-sync and the lists stay at the broker that you name.
 
 The commands that read or repair a store fail for a directory that is no store. If the log
 lacks a part that retention has not deleted, cat, get, find, inspect, lags, verify and

@@ -111,7 +111,9 @@ func (a *app) runNameService(ctx context.Context, f *nameServiceFlags) error {
 	}
 	o := connectionOptions(&f.Settings)
 	o.TLS, o.Logger = certificate, a.logger(slog.LevelInfo)
-	names, address, err := startNameService(f.Listen, f.Dir, o, users)
+	ctx, stop := a.untilEOF(ctx, f.untilEOF)
+	defer stop()
+	names, address, err := startNameService(ctx, f.Listen, f.Dir, o, users)
 	if err != nil {
 		return err
 	}
@@ -122,21 +124,21 @@ func (a *app) runNameService(ctx context.Context, f *nameServiceFlags) error {
 		printf(a.out, "name service at %s\nnext: give this address to 'warmlog serve --namesrv'\n", address)
 	}
 	a.flush()
-	ctx, stop := a.untilEOF(ctx, f.untilEOF)
-	defer stop()
 	<-ctx.Done()
 	return nil
 }
 
 // startNameService starts a name service that keeps its key-value pairs in dir, and returns its address.
-func startNameService(listen, dir string, o remoting.Options, users *acl.Table) (*nameservice.Server, string, error) {
+func startNameService(
+	ctx context.Context, address, dir string, o remoting.Options, users *acl.Table,
+) (*nameservice.Server, string, error) {
 	names := nameservice.NewServer(o)
 	names.Users = users
 	if err := names.OpenConfig(filepath.Join(dir, "config", "kvConfig.json")); err != nil {
 		names.Close()
 		return nil, "", err
 	}
-	l, err := net.Listen("tcp", listen)
+	l, err := listenWhenResolved(ctx, o.Logger, address)
 	if err != nil {
 		names.Close()
 		return nil, "", err

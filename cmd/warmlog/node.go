@@ -111,7 +111,8 @@ func (a *app) startNode(ctx context.Context, f *nodeFlags, s *shutdown) (*runnin
 	if n.store, err = a.openToWrite(ctx, f.dir, o); err != nil {
 		return nil, err
 	}
-	if n.Node, err = replication.Start(n.store, f.node); err != nil {
+	start := func() (*replication.Node, error) { return replication.Start(n.store, f.node) }
+	if n.Node, err = whenResolved(ctx, f.node.Logger, start); err != nil {
 		return nil, errors.Join(err, n.store.Close())
 	}
 	return n, nil

@@ -26,12 +26,12 @@ starts again returns to the group, and so does a new one with its name or addres
 You can take the address out of --replica at any later time. If the broker has run a voter, also
 run warmlog voters remove. A group without a master cannot remove a node: force a promotion first.
 
-Run the command at the master. With access control it needs a super user.`,
+From a slave the command follows to the master. With access control it needs a super user.`,
 		Example: `  warmlog remove-node broker-2 --broker 127.0.0.1:10911
   warmlog remove-node 127.0.0.1:10932 --broker 127.0.0.1:10911`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return broker.use(cmd, func(c *client) error { return a.runRemoveNode(c, args[0]) })
+			return a.useMaster(cmd, &broker, func(c *client) error { return a.runRemoveNode(c, args[0]) })
 		},
 	}
 	broker.require(cmd)
@@ -42,9 +42,6 @@ func (a *app) runRemoveNode(c *client, node string) error {
 	before, err := c.state()
 	if err != nil {
 		return err
-	}
-	if before.Role == groupstate.Slave {
-		return c.referToMaster()
 	}
 	request := newRequest(groupstate.RemoveNodeCode, nil)
 	request.Fields.Set("node", node)

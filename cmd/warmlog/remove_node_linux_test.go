@@ -11,9 +11,9 @@ func TestRemoveNodeLetsAPromotionSucceed(t *testing.T) {
 	_, second := serveMember(t, t.TempDir(), "--broker-id", "1", "--master-ha", first.HA)
 	gone, _ := serveMember(t, t.TempDir(), "--broker-id", "2", "--master-ha", first.HA)
 	awaitStatus(t, first, `(?s)broker-1.*broker-2`)
-	awaitStatus(t, second, `follows`)
+	awaitStatus(t, second, `(?s)follows.*`+first.Address)
 	wantRefused(t, exitFailed, "is connected", at(first.Address, "remove-node broker-2")...)
-	wantRefused(t, exitFailed, "at its master", at(second.Address, "remove-node broker-2")...)
+	wantRefused(t, exitFailed, "is connected", at(second.Address, "remove-node broker-2")...)
 	wantRefused(t, exitFailed, "no such name", at(first.Address, "remove-node broker-3")...)
 
 	gone.kill()

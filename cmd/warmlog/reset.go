@@ -46,7 +46,7 @@ offsets or for --dry-run.`,
 				return misuse{err}
 			}
 			a.noteReading("to", f.to)
-			return f.broker.useMaster(cmd, func(c *client) error { return a.runReset(c, &f) })
+			return a.useMaster(cmd, &f.broker, func(c *client) error { return a.runReset(c, &f) })
 		},
 	}
 	f.register(cmd)

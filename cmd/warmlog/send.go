@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -52,11 +53,12 @@ on the topic, and --admin-file has the name and password of that user.`,
 			}
 			return broker.use(cmd, func(c *client) error {
 				s := sender{app: a, client: c}
+				defer func() { s.client.close() }() // it may be that of the master by then
 				if !changed("body") {
 					return s.sendLines(cmd.Context(), &input)
 				}
 				input.defaults.Body = []byte(body)
-				return s.send(&input.defaults)
+				return s.send(cmd.Context(), &input.defaults)
 			})
 		},
 	}
@@ -93,7 +95,7 @@ func (s *sender) sendLines(ctx context.Context, input *inputFlags) error {
 			return nil
 		}
 		if err == nil {
-			err = s.send(&m)
+			err = s.send(ctx, &m)
 		}
 		if err != nil {
 			return fmt.Errorf("stopped at line %d, after %s: %w", in.line, plural(sent, "message", "messages"), err)
@@ -101,7 +103,7 @@ func (s *sender) sendLines(ctx context.Context, input *inputFlags) error {
 	}
 }
 
-func (s *sender) send(m *message.Message) error {
+func (s *sender) send(ctx context.Context, m *message.Message) error {
 	if err := m.Validate(false); err != nil {
 		return err
 	}
@@ -113,8 +115,18 @@ func (s *sender) send(m *message.Message) error {
 	switch {
 	case isRefusal(err, remoting.FlushSlaveTimeout):
 		return fmt.Errorf("%w; the master has stored the message, but a fail-over can lose it", err)
-	case isRefusal(err, remoting.ServiceNotAvailable) && c.isAtSlave(): // other slaves forward the message
-		return fmt.Errorf("%w; %w", err, c.referToMaster())
+	case isRefusal(err, remoting.ServiceNotAvailable) && c.isAtSlave():
+		// Some slaves forward messages. If that fails, the master may have the message, so it must not be repeated.
+		if !strings.HasPrefix(answer.Remark, "this broker is a slave") {
+			return fmt.Errorf("%w; %w", err, c.referToMaster())
+		}
+		master, err := s.app.follow(ctx, c)
+		if err != nil {
+			return err
+		}
+		c.close()
+		s.client, s.writable = master, ""
+		return s.send(ctx, m)
 	case err != nil:
 		return err
 	}

@@ -54,7 +54,7 @@ func TestSendStoresMessages(t *testing.T) {
 	wantText(t, strings.TrimSpace(mustJSON(t, stored[3].Headers)), headersJSON)
 }
 
-func TestChangesAtASlaveNameItsMaster(t *testing.T) {
+func TestChangesAtASlaveFollowToItsMaster(t *testing.T) {
 	t.Parallel()
 	root := writeLogin(t, "root:secret")
 	_, master := serveMember(t, t.TempDir(), "--admin-file", root)
@@ -72,12 +72,20 @@ func TestChangesAtASlaveNameItsMaster(t *testing.T) {
 	await(master, "users create shop"+password, "enabled")
 	await(slave, "users", "shop")
 	await(slave, "topics", "orders")
+	await(slave, "status", master.Address)
 	for _, line := range []string{
-		"topics create bills", "topics change orders --queues 9", "topics delete orders", "groups delete billing",
+		"topics create bills", "topics change orders --queues 9", "topics delete bills",
 		"send --topic orders --body x", "users create other" + password, "users grant shop --resource * --actions All",
-		"users revoke shop --resource *", "reset --group billing --topic orders --to 0 --dry-run",
+		"users revoke shop --resource *",
 	} {
-		await(slave, line, "run the command at its master, "+master.Address)
+		_, errOut, code := tool(t, as(slave, line)...)
+		if code != exitGood || !strings.Contains(errOut, "runs at its master, "+master.Address) {
+			t.Errorf("%s: exit %d, %s", line, code, errOut)
+		}
+	}
+	await(master, "users", "other")
+	for _, line := range []string{"groups delete billing", "reset --group billing --topic orders --to 0 --dry-run"} {
+		await(slave, line, "runs at its master, "+master.Address)
 	}
 	for _, line := range []string{"topics", "groups", "users", "users show shop"} {
 		await(slave, line, "note: the broker is a slave")

@@ -90,10 +90,23 @@ func (a *app) runServe(ctx context.Context, f *serveFlags) error {
 	}
 	s := a.newShutdown(f.grace, "clients")
 	o.Logger, o.Store.Events.Closing = a.logger(slog.LevelInfo), s.waiting
+	running, stop := a.untilEOF(ctx, f.untilEOF) // the end of the input ends waits, but no recovery of the store
+	defer stop()
+	// The lease is first, so that the other brokers have this voter while a name of this one does not resolve.
+	lease, err := f.lease.openForBroker(running, &o)
+	if err != nil {
+		return err
+	}
+	var b *broker.Broker
+	defer func() {
+		if b == nil && lease != nil {
+			_ = lease.Close() // the failure of the start says more
+		}
+	}()
 	if f.nameService != "" {
 		limits := o.Remoting
 		limits.Logger = o.Logger
-		names, address, err := startNameService(f.nameService, o.Dir, limits, o.Users)
+		names, address, err := startNameService(running, f.nameService, o.Dir, limits, o.Users)
 		if err != nil {
 			return err
 		}
@@ -102,7 +115,7 @@ func (a *app) runServe(ctx context.Context, f *serveFlags) error {
 	}
 	var web net.Listener
 	if f.http != "" {
-		if web, err = net.Listen("tcp", f.http); err != nil {
+		if web, err = listenWhenResolved(running, o.Logger, f.http); err != nil {
 			return fmt.Errorf("--http: %w", err)
 		}
 		defer web.Close()
@@ -110,7 +123,7 @@ func (a *app) runServe(ctx context.Context, f *serveFlags) error {
 	}
 	private.Of(&o).SetGiven(f.given)
 	private.Of(&o).SetAsWritten(f.applied.AsWritten)
-	b, closeBroker, err := openBroker(ctx, o, &f.lease, s)
+	b, closeBroker, err := openBroker(ctx, running, o, lease, s)
 	if err != nil {
 		return err
 	}
@@ -140,32 +153,27 @@ func (a *app) runServe(ctx context.Context, f *serveFlags) error {
 		}
 	}
 	a.flush()
-	ctx, stop := a.untilEOF(ctx, f.untilEOF)
-	defer stop()
+	ctx = running
 	<-ctx.Done()
 	f.drain.run(context.WithoutCancel(ctx), b, o.Logger)
 	return s.run(ctx, closeBroker)
 }
 
-// openBroker opens a broker with the lease of the flags, if they have one. The returned function closes both.
+// openBroker opens a broker with a lease, which may be nil. It waits for host names until running ends. The returned
+// function closes both broker and lease.
 func openBroker(
-	ctx context.Context, o broker.Options, f *leaseFlags, s *shutdown,
+	ctx, running context.Context, o broker.Options, lease openLease, s *shutdown,
 ) (*broker.Broker, func() error, error) {
-	if f.url == "" {
-		b, err := broker.Open(ctx, o)
-		return b, b.Close, err
-	}
-	user := leaseUser{cluster: o.Cluster + "/" + o.Name, dir: o.Dir, security: o.Security, logger: o.Logger}
-	lease, err := f.openWithin(ctx, user, o.Store.LockWait)
+	o.Lease = lease
+	b, err := whenResolved(running, o.Logger, func() (*broker.Broker, error) { return broker.Open(ctx, o) })
 	if err != nil {
 		return nil, nil, err
 	}
-	o.Lease = lease
-	s.waiting("clients or " + leaseStep)
-	b, err := broker.Open(ctx, o)
-	if err != nil {
-		return nil, nil, errors.Join(err, lease.Close())
+	if lease == nil {
+		s.waiting("clients") // a failed attempt has left the last step of its own close
+		return b, b.Close, nil
 	}
+	s.waiting("clients or " + leaseStep)
 	return b, func() error {
 		err := b.Close() // first, because the hand-over may need the vote of this process
 		s.waiting(leaseStep)

@@ -46,9 +46,7 @@ func TestFailOverWithTheTool(t *testing.T) {
 	awaitStatus(t, first, `(?s)accepts messages.*1 slave must.*\nbroker-1 +`+second.Address+` +in sync +0 bytes\n`)
 	awaitStatus(t, second, `(?s)role +slave.*\nbroker-0 +`+first.Address+` +connected`)
 
-	for _, line := range []string{"in-sync 0", "reset --group billing --topic orders --to 0"} {
-		wantRefused(t, exitFailed, "at its master, "+first.Address, at(second.Address, line)...)
-	}
+	wantRefused(t, exitFailed, "at its master, "+first.Address, at(second.Address, "in-sync 0")...)
 	if _, errOut, code := tool(t, at(first.Address, "promote")...); code != exitGood ||
 		!strings.Contains(errOut, "master already") {
 		t.Errorf("a promotion of the master: exit %d, %s", code, errOut)

@@ -204,7 +204,9 @@ and Get on the topic.`,
 			if err := f.check(changed); err != nil {
 				return misuse{err}
 			}
-			return f.broker.useMaster(cmd, func(c *client) error { return a.runCreateTopic(c, args[0], &f, changed) })
+			return a.useMaster(cmd, &f.broker, func(c *client) error {
+				return a.runCreateTopic(c, args[0], &f, changed)
+			})
 		},
 	}
 	f.register(cmd, 8, accessNames[permRead|permWrite])
@@ -248,7 +250,7 @@ access control the user needs Create and Get on the topic.`,
 			if err := f.check(changed); err != nil {
 				return misuse{err}
 			}
-			return f.broker.useMaster(cmd, func(c *client) error {
+			return a.useMaster(cmd, &f.broker, func(c *client) error {
 				old, err := c.topic(args[0])
 				if err != nil {
 					return err
@@ -305,7 +307,7 @@ a topic that does not exist.
 		Example: `  warmlog topics delete orders --broker 127.0.0.1:10911`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return broker.useMaster(cmd, func(c *client) error {
+			return a.useMaster(cmd, &broker, func(c *client) error {
 				if _, err := c.topic(args[0]); err != nil && !isRefusal(err, remoting.NoPermission) {
 					return err
 				}

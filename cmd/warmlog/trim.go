@@ -40,7 +40,7 @@ does not list archived messages, so once a segment has gone to the archive, --dr
 
 With --broker the master trims, and confirms that like a message, so the command fails if it
 has too few slaves. The slaves follow, and free their disks at their next check of retention.
-A slave refuses the command, and names its master. If several groups of brokers have the topic,
+From a slave the command follows to the master. If several groups of brokers have the topic,
 run the command for each of them. With access control it needs a super user. The connection
 always uses TLS. The broker logs "messages trimmed", with the user, the address and the selection.
 
@@ -64,7 +64,10 @@ time such as '2h ago' then also select the messages that qualify by now.`,
 			var result *purge.Result
 			switch {
 			case len(args) == 0:
-				result, err = trimAtBroker(cmd.Context(), &f.broker, request)
+				err = a.useMaster(cmd, &f.broker, func(c *client) (err error) {
+					result, err = trimAtBroker(c, request)
+					return err
+				})
 			case request.DryRun:
 				result, err = a.previewTrim(cmd.Context(), args[0], request)
 			default:

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 
@@ -10,16 +9,11 @@ import (
 )
 
 // trimAtBroker has a running broker carry out a request.
-func trimAtBroker(ctx context.Context, f *brokerFlags, request purge.Request) (*purge.Result, error) {
+func trimAtBroker(c *client, request purge.Request) (*purge.Result, error) {
 	body, err := json.Marshal(request)
 	if err != nil {
 		return nil, err
 	}
-	c, err := f.connect(ctx)
-	if err != nil {
-		return nil, err
-	}
-	defer c.close()
 	var answer *remoting.Command
 	if request.DryRun {
 		answer, err = c.ask(newRequest(purge.RequestCode, body))
@@ -28,7 +22,7 @@ func trimAtBroker(ctx context.Context, f *brokerFlags, request purge.Request) (*
 	}
 	if isRefusal(err, remoting.NotSupported) {
 		return nil, fmt.Errorf("the server at %s cannot trim: if it is a broker of warmlog 0.4 or earlier, "+
-			"upgrade it; a name service or RocketMQ has no such request", f.address)
+			"upgrade it; a name service or RocketMQ has no such request", c.address)
 	}
 	if err != nil {
 		return nil, err

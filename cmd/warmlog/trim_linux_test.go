@@ -79,9 +79,9 @@ func TestTrimWithASlave(t *testing.T) {
 	below := func(broker servingJSON, offset string) []string {
 		return at(broker.Address, "trim --topic orders --all-queues --below "+offset)
 	}
-	waitfor.Text(t, "the refusal of the slave", "trim at its master, "+atMaster.Address, func() string {
-		_, errOut, _ := tool(t, below(atSlave, "1")...)
-		return errOut
+	waitfor.Text(t, "the answer of the master", "2 messages in 2 queues", func() string {
+		out, errOut, _ := tool(t, append(below(atSlave, "1"), "--dry-run")...)
+		return out + errOut
 	})
 
 	slave.stop()

@@ -130,7 +130,7 @@ The password is no argument, because other accounts can see those. It is read fr
 			if super {
 				u.UserType = accounts.Super.Format(true)
 			}
-			return broker.useMaster(cmd, func(c *client) (err error) {
+			return a.useMaster(cmd, &broker, func(c *client) (err error) {
 				if u.Password, err = a.readPassword(cmd.Context(), file, u.Username); err != nil {
 					return err
 				}

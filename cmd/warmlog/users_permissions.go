@@ -172,7 +172,7 @@ the flags, the command fails unless you set --replace.`,
 			if err := cmp.Or(f.check(), err); err != nil {
 				return misuse{err}
 			}
-			return f.broker.useMaster(cmd, func(c *client) error { return a.runGrant(c, args[0], &f, sources) })
+			return a.useMaster(cmd, &f.broker, func(c *client) error { return a.runGrant(c, args[0], &f, sources) })
 		},
 	}
 	f.register(cmd)
@@ -246,7 +246,7 @@ use grant --deny.`,
 			if err := f.check(); err != nil {
 				return misuse{err}
 			}
-			return f.broker.useMaster(cmd, func(c *client) error { return a.runRevoke(c, args[0], &f) })
+			return a.useMaster(cmd, &f.broker, func(c *client) error { return a.runRevoke(c, args[0], &f) })
 		},
 	}
 	f.register(cmd)

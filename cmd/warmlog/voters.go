@@ -173,7 +173,7 @@ func (a *app) runVoters(ctx context.Context, f *groupFlags, change voterChange) 
 	if err := f.checkForVoters(); err != nil {
 		return misuse{err}
 	}
-	user, err := f.user()
+	user, err := f.findUser(ctx)
 	if err != nil {
 		return err
 	}
