@@ -156,7 +156,7 @@ func (n *Node) whyNoMaster() error {
 	switch {
 	case link.Connected && strings.HasPrefix(link.State, "follows"):
 		return nil
-	case view.Waiting != "" && n.driver.lease.whyUnread() != nil:
+	case view.Waiting != "" && unelected != nil && n.driver.lease.whyUnread() != nil:
 		return fmt.Errorf("%s; %w", view.Waiting, unelected)
 	case view.Waiting != "":
 		return errors.New(view.Waiting)
