@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/base/wake"
 )
 
@@ -29,7 +30,11 @@ const (
 // hand over. It fails if no other broker takes over within 3 s, with the error of ctx, or with warmlog.ErrClosed.
 func (b *Broker) Drain(ctx context.Context, period time.Duration) error {
 	b.draining.Store(true)
-	for began := time.Now(); ; {
+	began := time.Now()
+	waiting, cancel := context.WithTimeout(ctx, successorWait)
+	defer cancel()
+	private.Of(b.replication).BeginStop(waiting)
+	for {
 		err := b.handOver(ctx)
 		if err == nil {
 			break
@@ -99,6 +104,7 @@ func (b *Broker) handOver(ctx context.Context) error {
 // finishWrites begins Close. It hands over, refuses new writes, and sends the answers to the others. It waits only
 // briefly for other brokers and for clients.
 func (b *Broker) finishWrites() {
+	private.Of(b.replication).BeginClose()
 	within := func(limit time.Duration, step func(context.Context)) {
 		ctx, cancel := context.WithTimeout(b.ctx, limit)
 		defer cancel()

@@ -98,6 +98,7 @@ func (b *Broker) forgetConn(c *remoting.Conn) {
 }
 
 // Close answers the sends in flight, and closes the broker and its connections. A master with a lease first hands over.
+// If its successor is still catching up, it waits up to 4 s for that, unless [Broker.Drain] was called.
 // A second Close does nothing and returns the same error.
 func (b *Broker) Close() error { return b.closeOnce() }
 

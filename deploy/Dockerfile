@@ -13,6 +13,6 @@ COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build --chown=65532:65532 /volume/ /
 USER 65532:65532
 VOLUME /data
-# name service, clients, status page
+# name service, clients, status page and /readyz
 EXPOSE 9876 10911 8080
 ENTRYPOINT ["/warmlog", "serve", "--dir=/data", "--name-service=:9876", "--listen=:10911", "--http=:8080"]

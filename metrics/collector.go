@@ -82,7 +82,7 @@ var descs = func() map[string]*prometheus.Desc {
 		all[name] = prometheus.NewDesc("warmlog_"+name, help, labels, nil)
 	}
 	add("healthy", "1 if the store works without restrictions, replication lets a master accept messages, "+
-		"and no fault lasts but an absent slave.")
+		"and no fault lasts but an absent slave or single copies.")
 	add("fault", "1 for each kind of lasting fault of the group.", "name")
 	add("condition", "1 for each current restriction or warning.", "name")
 	add("master", "1 if the store is the master.")

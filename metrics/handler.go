@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/node/probe"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -41,6 +42,8 @@ const (
 //   - /healthz has status 503 if the store is closed, a condition refuses appends, or a master lacks disk space,
 //     slaves or its lease, or is starting. Otherwise it has 200. The body lists the reasons, the conditions,
 //     the lasting faults of the group, and the replicas that are disconnected or far behind.
+//   - /readyz has status 200 if the next node of a rolling restart may stop: see [replication.Node.Readiness].
+//     Otherwise it has 503 and the reason. Without a node among the Laggers, only a master can be ready.
 //
 // The page says "needs attention" for each line of /healthz. That includes an early warning of a slave that is
 // disconnected, or more than 64 MiB or 10 s behind, which by itself changes neither the status of /healthz nor
@@ -63,6 +66,7 @@ func Handler(store *warmlog.Store, laggers ...Lagger) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes}))
 	mux.HandleFunc("GET /healthz", h.serveHealth)
+	mux.Handle("GET /readyz", probe.Readiness(h.readiness))
 	mux.HandleFunc("GET /status.json", h.serveStatus)
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")

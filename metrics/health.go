@@ -41,7 +41,10 @@ func (c *collector) faults() []replication.Fault {
 }
 
 // isUnhealthy reports whether a fault restricts this node. An absent slave does not, and may have been removed.
-func isUnhealthy(f replication.Fault) bool { return f.Name != fault.SlaveAbsent.Name }
+// Single copies are what the options allow.
+func isUnhealthy(f replication.Fault) bool {
+	return f.Name != fault.SlaveAbsent.Name && f.Name != fault.SingleCopy.Name
+}
 
 // problems returns a line for each restriction or warning, and reports whether one of them refuses appends.
 func (c *collector) problems(conditions []warmlog.Condition) (lines []string, refuses bool) {

@@ -97,5 +97,8 @@ func (n *Node) Replication() *replication.Node { return n.replication }
 // confirmed them or is disconnected, but at most 5 s. Pulls and appends that still wait then return with an error. A
 // second Close does nothing and returns the same error. For a call in a callback, see [warmlog.Store.Close].
 //
+// With a lease, a master that no slave could replace first waits for one that is catching up. That takes up to 4 of
+// those 5 s, in which the node works as before.
+//
 // Save files of your own in the store's directory before Close: afterwards another process can have its lock.
 func (n *Node) Close() error { return n.lifecycle.Close() }

@@ -121,6 +121,14 @@ func (n *Node) Ready(ctx context.Context) error { return n.lifecycle.AwaitAppend
 // sets them to 0 until it has its master's table. If it is promoted in that moment, these groups get messages again.
 func (n *Node) Promote(ctx context.Context, force bool) error { return n.lifecycle.Promote(ctx, force) }
 
+// Readiness returns nil if the next node of a rolling restart may stop: this one is in sync, and its voter, if it has
+// one, votes. Otherwise it returns the reason. It is the answer of /readyz. Unlike [Node.Ready] it also succeeds at a
+// slave, and does not wait for that state. See [replication.Node.Readiness].
+func (n *Node) Readiness(ctx context.Context) error {
+	err := n.replication.Readiness(ctx)
+	return cmp.Or(n.lifecycle.CheckOpen(), err)
+}
+
 // SetAcks changes the number of slaves that must have a message. The number belongs to the group, so a promoted slave
 // keeps it. For a slave that will return, use [Node.LowerAcks] instead. See [replication.Node.SetAcks].
 func (n *Node) SetAcks(ctx context.Context, acks int) error {

@@ -70,6 +70,7 @@ var faultyStates = []faultyState{
 		_, notRestored := m.needlessLowering()
 		return notRestored
 	})},
+	{fault.SingleCopy, "", asMaster((*master).singleCopy)},
 	{fault.LeaseFailing, readRequest, func(n *Node) error {
 		if failure := n.driver.lease.unreadable.Load(); failure != nil {
 			return *failure

@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/internal/base/fault"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/node/network"
+	"github.com/warmlog/warmlog/internal/node/voting"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
@@ -23,7 +24,7 @@ import (
 //   - Changing it: [Node.Promote], [Node.Follow], [Node.HandOver], [Node.Close].
 //   - The number of slaves: [Node.Acks], [Node.SetAcks], [Node.LowerAcks].
 //   - The nodes of the group: [Node.Remove].
-//   - Monitoring: [Node.IsMaster], [Node.Status], [Node.Others], [Node.Address].
+//   - Monitoring: [Node.IsMaster], [Node.Status], [Node.Readiness], [Node.Others], [Node.Address].
 //   - Data beside the log: [Node.SetDocument], [Node.Document].
 //   - Epochs: [Node.Epoch], [Node.EpochEnd], [Node.AcceptedFrom].
 type Node struct {
@@ -63,6 +64,11 @@ type Node struct {
 	// configured returns the address of the master, as the options or Follow have named it.
 	configured atomic.Pointer[func() string]
 
+	probing          chan struct{} // has an element for each call of Readiness that makes requests
+	warnedOfLoopback atomic.Bool
+
+	stopping  atomic.Bool  // beginStop was called
+	stopWait  atomic.Int64 // how long that has waited, in ns
 	closing   atomic.Bool
 	closeOnce func() error // calls close once, and returns its result again
 
@@ -124,6 +130,11 @@ func start(store *warmlog.Store, o Options) (*Node, error) {
 			return nil, err
 		}
 	}
+	n.warnOfLoopback(append([]string{o.Address}, o.Replicas...)...)
+	if lease, ok := o.Lease.(voting.Viewer); ok {
+		voting.Of(lease).Attach(o.Name)
+		n.warnOfLoopback(voting.Of(lease).Addresses()...)
+	}
 	n.driver.init(n)
 	n.master.attach()
 	if err := n.driver.start(); err != nil {
@@ -150,6 +161,7 @@ func newNode(store *warmlog.Store, o Options, state *stateFile) *Node {
 	n.parts = parts.Of(store)
 	n.repairs, n.faults = newRepairs(n), fault.NewList(o.Logger)
 	n.faults.IsOver = n.isFaultOver
+	n.probing = make(chan struct{}, maxProbes)
 	n.closeOnce = sync.OnceValue(n.close)
 	n.ctx, n.stop = context.WithCancel(context.Background())
 	n.master.n, n.master.peers, n.master.showing = n, map[string]*peer{}, newLock()
@@ -193,6 +205,9 @@ func (n *Node) advertised() string {
 // start does not have to wait for replicas. With a lease, a leader hands over and a follower leaves the in-sync set, so
 // that the others need not wait for a timeout. A second Close does nothing and returns the same error.
 //
+// If no slave could be elected but one is catching up, a leader first waits up to 4 s for it, and accepts messages
+// meanwhile.
+//
 // The store stays open for reads, and its role depends on the options:
 //
 //   - With Acks or a Lease, it is a slave. Appends write nothing, and their error is both [warmlog.ErrRole] and
@@ -204,6 +219,7 @@ func (n *Node) Close() error { return n.closeOnce() }
 
 func (n *Node) close() error {
 	defer started.Delete(n.log.Dir())
+	n.beginClose()
 	n.closing.Store(true)
 	if n.o.Lease != nil {
 		_ = n.driver.request(n.ctx, core.ToLeave, core.Leave{}) // it has no error of its own

@@ -39,6 +39,7 @@ func (n *Node) outdated(document string) error {
 
 // joining describes the moment at which a slave has begun to follow.
 type joining struct {
+	from    int64 // physical offset at which the copy has begun
 	at      int64 // clock time
 	docs    *exchange
 	wasFull bool // in its hello

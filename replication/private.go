@@ -1,6 +1,9 @@
 package replication
 
 import (
+	"context"
+	"time"
+
 	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/files/remote"
@@ -23,3 +26,9 @@ func (p privateNode) Outdated(document string) error { return p.n.outdated(docum
 func (p privateNode) Supplier(name string) remote.Supplier { return p.n.supplier(name) }
 
 func (p privateNode) WhyNotAccepting() string { return p.n.whyNotAccepting() }
+
+func (p privateNode) BeginStop(ctx context.Context) (waited time.Duration) { return p.n.beginStop(ctx) }
+
+func (p privateNode) BeginClose() (waited time.Duration) { return p.n.beginClose() }
+
+func (p privateNode) WarnOfLoopback(addresses ...string) { p.n.warnOfLoopback(addresses...) }

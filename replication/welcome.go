@@ -96,7 +96,7 @@ func (c *copier) start(ctx context.Context, w *welcome) error {
 	if c.purpose == toFollow {
 		n.o.Logger.Info("connected to the master",
 			"name", w.Name, "address", c.link.peer.address, "from", w.From, "to", w.End)
-		c.link.peer.joined.Store(&joining{at: clock(), docs: c.docs, wasFull: c.link.isFull})
+		c.link.peer.joined.Store(&joining{at: clock(), from: w.From, docs: c.docs, wasFull: c.link.isFull})
 		c.link.work.Go(func() { c.docs.run(ctx) })
 		if ticket := w.Ticket; ticket != "" && n.parts.IsNode {
 			c.link.work.Go(func() { n.supplyMaster(ctx, c.link.peer.name, ticket) })

@@ -3,22 +3,27 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
+	"net/http"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/node/probe"
 )
 
 // arbiterJSON is the output of arbiter with --json. It is printed once the voter listens.
 type arbiterJSON struct {
 	Cluster string `json:"cluster"`
 	Address string `json:"address"`
+	HTTP    string `json:"http,omitempty"`
 }
 
 type arbiterFlags struct {
 	groupFlags
 	dir      string
+	http     string
 	untilEOF bool
 }
 
@@ -52,6 +57,7 @@ the program runs no voter itself, give its arbiters --cluster default.`,
 	f.registerForVoters(cmd)
 	f.lease.registerVoter(cmd)
 	cmd.Flags().StringVar(&f.dir, dirFlag, "", "directory for the state of the voter, which must outlast restarts")
+	cmd.Flags().StringVar(&f.http, "http", "", "address of /readyz, without authentication (default none)")
 	registerUntilEOF(cmd, &f.untilEOF)
 	_ = cmd.MarkFlagRequired(dirFlag)
 	_ = cmd.MarkFlagRequired("voter")
@@ -73,8 +79,19 @@ func (a *app) runArbiter(ctx context.Context, f *arbiterFlags) error {
 	if err := v.adoptCluster(ctx); err != nil {
 		return err
 	}
+	if f.http != "" {
+		web, err := listenWhenResolved(ctx, user.logger, f.http)
+		if err != nil {
+			return errors.Join(fmt.Errorf("--http: %w", err), v.lease.Load().Close())
+		}
+		f.http = web.Addr().String()
+		mux := http.NewServeMux()
+		mux.Handle("GET /readyz", probe.Readiness(v.readiness))
+		server := startHTTP(web, mux, user.logger)
+		defer func() { _ = server.Close() }() // it has nothing to save
+	}
 	if a.json {
-		_ = writeJSON(a.out, arbiterJSON{v.user.cluster, f.lease.voter})
+		_ = writeJSON(a.out, arbiterJSON{v.user.cluster, f.lease.voter, f.http})
 	} else {
 		printf(a.out, "arbiter of %s at %s\n", printable(v.user.cluster), printable(f.lease.voter))
 	}
@@ -82,7 +99,7 @@ func (a *app) runArbiter(ctx context.Context, f *arbiterFlags) error {
 	if err := v.run(ctx); err != nil {
 		return err
 	}
-	return a.newShutdown(defaultGrace, leaseStep).run(ctx, v.lease.Close)
+	return a.newShutdown(defaultGrace, leaseStep).run(ctx, v.lease.Load().Close)
 }
 
 // logFaults logs the beginning and the end of each fault of the voters, until ctx ends. An arbiter has no node that

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/warmlog/warmlog/internal/base/wake"
@@ -20,13 +21,24 @@ type arbiterVoter struct {
 	flags   *leaseFlags
 	user    leaseUser
 	isFinal bool // user.cluster stays as it is
-	lease   *raftlease.Lease
+	lease   atomic.Pointer[raftlease.Lease]
+}
+
+func (v *arbiterVoter) readiness(ctx context.Context) error { return v.lease.Load().Readiness(ctx) }
+
+// start starts the voter under its present name.
+func (v *arbiterVoter) start(ctx context.Context) error {
+	open := func() (*raftlease.Lease, error) { return v.flags.openVoters(v.user) }
+	lease, err := whenResolved(ctx, v.user.logger, open)
+	if err == nil {
+		v.lease.Store(lease)
+	}
+	return err
 }
 
 // open starts the voter, under the other default name if its directory demands that.
-func (v *arbiterVoter) open(ctx context.Context) (err error) {
-	open := func() (*raftlease.Lease, error) { return v.flags.openVoters(v.user) }
-	v.lease, err = whenResolved(ctx, v.user.logger, open)
+func (v *arbiterVoter) open(ctx context.Context) error {
+	err := v.start(ctx)
 	if err == nil || v.isFinal || errors.Is(err, errStopped) {
 		return err
 	}
@@ -36,7 +48,7 @@ func (v *arbiterVoter) open(ctx context.Context) (err error) {
 	} else {
 		v.user.cluster = defaultCluster
 	}
-	v.lease, err = whenResolved(ctx, v.user.logger, open)
+	err = v.start(ctx)
 	if err != nil && err.Error() != first.Error() {
 		return errors.Join(first, err)
 	}
@@ -49,12 +61,12 @@ func (v *arbiterVoter) adoptCluster(ctx context.Context) error {
 		return nil
 	}
 	var name string
-	name, v.isFinal = voting.Of(v.lease).FindCluster(ctx)
+	name, v.isFinal = voting.Of(v.lease.Load()).FindCluster(ctx)
 	if name == v.user.cluster || ctx.Err() != nil {
 		return nil
 	}
 	v.user.logger.Info("the arbiter takes the cluster of the other voters", "cluster", name)
-	if err := v.lease.Close(); err != nil {
+	if err := v.lease.Load().Close(); err != nil {
 		return err
 	}
 	v.user.cluster = name
@@ -64,12 +76,12 @@ func (v *arbiterVoter) adoptCluster(ctx context.Context) error {
 // run logs the faults of the voters and looks for their name, until ctx ends. After an error the voter is closed.
 func (v *arbiterVoter) run(ctx context.Context) error {
 	for {
-		lease := v.lease
+		lease := v.lease.Load()
 		watching, stop := context.WithCancel(ctx)
 		var watch sync.WaitGroup
 		watch.Go(func() { logFaults(watching, lease.Fault, v.user.logger) })
 		var err error
-		for err == nil && v.lease == lease && wake.Pause(ctx, clusterSearch) {
+		for err == nil && v.lease.Load() == lease && wake.Pause(ctx, clusterSearch) {
 			err = v.adoptCluster(ctx)
 		}
 		stop()

@@ -60,6 +60,7 @@ func TestServeForwardsUntilASecondSignal(t *testing.T) {
 	if status := fetch(t, at, "/status.json"); !strings.Contains(status, `"draining: `) {
 		t.Errorf("/status.json does not report the drain: %s", status)
 	}
+	awaitReadyz(t, at.HTTP, "503 not ready: this node is stopping")
 	conn := dial(t, at.Address)
 	waitfor.Equal(t, "the code of a send", remoting.Success, func() int32 {
 		return brokertest.Ask(t, conn, brokertest.Send("Orders", 0, "x")).Code

@@ -29,11 +29,17 @@ func serveHTTP(l net.Listener, b *broker.Broker, n notice, logger *slog.Logger) 
 	status := metrics.Handler(b.Store(), b, n)
 	mux.Handle("/", status)
 	mux.Handle("GET /healthz", failWhileDraining(b, advisingHandler(status)))
+	mux.Handle("GET /readyz", advisingHandler(status))
 	mux.Handle("GET /status.json", advisingHandler(status))
 	mux.HandleFunc("/debug/pprof/", pprof.Index) // without cmdline, which can have a password
 	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
 	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
+	return startHTTP(l, mux, logger)
+}
+
+// startHTTP serves some paths, with limits for untrusted clients, until the caller closes the server.
+func startHTTP(l net.Listener, mux *http.ServeMux, logger *slog.Logger) *http.Server {
 	server := &http.Server{
 		Handler:           http.MaxBytesHandler(mux, 1<<20),
 		ConnState:         new(httpConns).note,

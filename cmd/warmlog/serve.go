@@ -47,8 +47,10 @@ Three brokers with --in-sync 1 keep two copies while one of them is down.
 If that set is lost, run warmlog promote --force at one broker: an unclean election.
 Sends pause for --lease-ttl if the master fails, and for at most --dead-after if a slave fails.
 
-After a signal, an elected master hands over. With --drain it then forwards sends for
-35 s, or as in --drain 10s, until all producers have new routes. --grace begins afterwards.
+After a signal, an elected master hands over. If its successor is still catching up, it first
+waits for a part of --grace. With --drain it then forwards sends for 35 s, or as in --drain 10s,
+until all producers have new routes. That time does not count for --grace.
+Restart the next broker of a group when /readyz of --http has status 200.
 
 In a store that RocketMQ or release 0.1 has written, the defaults of --retention
 and --disk-limits delete nothing. Give --retention at each start to delete messages there.
@@ -127,6 +129,7 @@ func (a *app) runServe(ctx context.Context, f *serveFlags) error {
 	if err != nil {
 		return err
 	}
+	private.Of(b.Node()).WarnOfLoopback(f.lease.endpoints...)
 	retentionOff := retentionNotice(b.Store(), isKept)
 	o.Logger.Info(describeRetention(b.Store().Retention()))
 	if o.Store.Archive.Bucket != nil {
@@ -155,6 +158,7 @@ func (a *app) runServe(ctx context.Context, f *serveFlags) error {
 	a.flush()
 	ctx = running
 	<-ctx.Done()
+	s.awaitSuccessor(context.WithoutCancel(ctx), b.Node())
 	f.drain.run(context.WithoutCancel(ctx), b, o.Logger)
 	return s.run(ctx, closeBroker)
 }

@@ -63,7 +63,8 @@ func (f *serveFlags) register(cmd *cobra.Command) {
 
 	flags.StringVar(&f.nameService, "name-service", defaultNameService, "address of its own name service")
 	flags.StringVar(&f.http, "http", "",
-		"address of the status page, /metrics, /healthz and /debug/pprof/, without authentication (default none)")
+		"address of the status page, /metrics, /healthz, /readyz and /debug/pprof/, "+
+			"without authentication (default none)")
 	config.Assign(flags, config.Addresses)
 
 	flags.BoolVar(&f.acceptLoss, "accept-loss", false, "start although log segments are missing or, without --lease, "+

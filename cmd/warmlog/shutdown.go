@@ -9,11 +9,15 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/warmlog/warmlog/internal/base/private"
+	"github.com/warmlog/warmlog/replication"
 )
 
 const (
 	// defaultGrace is a little less than the time that container runtimes allow before they kill.
 	defaultGrace = 9 * time.Second
+	// closeReserve is the part of a long grace that a master does not spend on waiting for a successor.
+	closeReserve = 10 * time.Second
 	// shutdownReport is the interval at which a shutdown reports what it waits for.
 	shutdownReport = 300 * time.Millisecond
 )
@@ -25,7 +29,8 @@ var errAbandoned = errors.New("shutdown timed out")
 type shutdown struct {
 	app   *app
 	grace time.Duration
-	step  atomic.Value // a string
+	spent time.Duration // of the grace, before run
+	step  atomic.Value  // a string
 }
 
 func (a *app) newShutdown(grace time.Duration, step string) *shutdown {
@@ -37,6 +42,13 @@ func (a *app) newShutdown(grace time.Duration, step string) *shutdown {
 // waiting sets what the command waits for. It is the callback [warmlog.Events].Closing.
 func (s *shutdown) waiting(step string) { s.step.Store(step) }
 
+// awaitSuccessor lets a master wait for a slave that is catching up. It keeps enough of the grace to close the store.
+func (s *shutdown) awaitSuccessor(ctx context.Context, n *replication.Node) {
+	ctx, cancel := context.WithTimeout(ctx, s.grace-min(s.grace/2, closeReserve))
+	defer cancel()
+	s.spent = private.Of(n).BeginStop(ctx)
+}
+
 // run calls do. Once ctx has ended, do has the grace period to return; after that it is abandoned, and the store is
 // left as after a crash.
 func (s *shutdown) run(ctx context.Context, do func() error) error {
@@ -47,7 +59,7 @@ func (s *shutdown) run(ctx context.Context, do func() error) error {
 		return err
 	case <-ctx.Done():
 	}
-	timeout, report := time.After(s.grace), time.NewTicker(shutdownReport)
+	timeout, report := time.After(s.grace-s.spent), time.NewTicker(shutdownReport)
 	defer report.Stop()
 	for {
 		select {

@@ -79,7 +79,7 @@ func (g *votingGroup) start(m *machine, flags ...string) {
 		return
 	}
 	m.process = start(g.t, append(g.commandLine("arbiter --json"), "--dir", m.dir, "--voter", m.voter)...)
-	if got := lines[arbiterJSON](g.t, m.line())[0]; got != (arbiterJSON{defaultCluster, m.voter}) {
+	if got := lines[arbiterJSON](g.t, m.line())[0]; got != (arbiterJSON{defaultCluster, m.voter, ""}) {
 		g.t.Errorf("the arbiter prints %+v", got)
 	}
 }

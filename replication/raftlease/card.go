@@ -100,6 +100,9 @@ type card struct {
 	Leader   voterID  `json:"leader,omitempty"`
 	Revision int64    `json:"revision,omitempty"`
 	Members  members  `json:"members,omitempty"`
+
+	// Node is the name of the node in its process, which is empty at an arbiter. Release 0.6 sends none.
+	Node *string `json:"node,omitempty"`
 }
 
 func (c *card) leads() bool { return c.Leader == c.ID }

@@ -60,3 +60,35 @@ func (q inquiry) askAs(ctx context.Context, cluster string, own voterID) view {
 	})
 	return others
 }
+
+func (q inquiry) Attach(node string) {
+	if v := q.l.voter; v != nil {
+		v.node.Store(&node)
+	}
+}
+
+func (q inquiry) Addresses() []string { return q.l.o.Voters }
+
+func (q inquiry) HaveOtherNodes(removed []string) bool {
+	var own voterID
+	if v := q.l.voter; v != nil {
+		own = v.storage.get().ID
+	}
+	return q.l.book.look().hasNodeBeside(own, removed)
+}
+
+// hasNodeBeside reports whether a voter other than own has a node that was not removed.
+func (v view) hasNodeBeside(own voterID, removed []string) bool {
+	members := v.members()
+	return slices.ContainsFunc(v, func(s sighting) bool {
+		switch c := s.card; {
+		case c == nil || c.ID == own:
+			return false
+		case c.Node == nil: // a voter of release 0.6 may be an arbiter, but most voters have a node
+			return s.answers() && len(removed) == 0
+		default:
+			belongs := s.answers() || members.has(c.ID)
+			return belongs && *c.Node != "" && !slices.Contains(removed, *c.Node)
+		}
+	})
+}

@@ -23,6 +23,8 @@ type voter struct {
 	server  server
 	began   time.Time
 
+	node atomic.Pointer[string] // see card.Node; nil: no node uses the lease
+
 	ctx     context.Context
 	cancel  context.CancelFunc
 	running sync.WaitGroup
@@ -235,6 +237,7 @@ func (v *voter) cardOf(s *session) *card {
 	if content.Group.isZero() {
 		c.Sees = seen.founders(content.ID)
 	}
+	c.Node = cmp.Or(v.node.Load(), new(""))
 	if s == nil || s.id != c.ID || s.group != c.Group {
 		return c
 	}

@@ -27,6 +27,7 @@ type drill struct {
 var drills = []drill{
 	{"calm", func(r *run, _, _ *machine) { r.withoutPauses(10*time.Second, func() {}) }, nil},
 	{"planned", drillPlannedChange, nil},
+	{"rolling-restart", drillRollingRestart, nil},
 	{"lost-master", drillLostMaster, nil},
 	{"lost-slave", drillLostSlave, nil},
 	{"unreachable-master", drillUnreachableMaster, func(r *run) bool { return r.hasLease() && r.acks > 0 }},

@@ -76,7 +76,7 @@ func (l *List) Observe(k Kind, subject string, cause error) {
 		l.end(k, subject, 0)
 		return
 	}
-	text := oneLine(cause.Error())
+	text := OneLine(cause.Error())
 	// The lock is not held here: the handler of the logger may ask for the faults.
 	if age, warn := l.fail(k, subject, text); warn {
 		l.logger.Warn(k.Message, attributes(k, subject, age, slog.String("error", text))...)
@@ -232,8 +232,8 @@ func Pattern(text string) string {
 	}, text)
 }
 
-// oneLine shortens a text, and replaces its control characters and invalid bytes.
-func oneLine(text string) string {
+// OneLine shortens a text, and replaces its control characters and invalid bytes.
+func OneLine(text string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {
 			return ' '

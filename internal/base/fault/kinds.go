@@ -47,6 +47,12 @@ var (
 	// Remedy: Start the slave, or remove it: see docs/replication.md#moving-and-removing-nodes.
 	SlaveAbsent = Kind{"slave-absent", "a slave does not follow this master", 3 * restartPatience}
 
+	// SingleCopy: the group has several nodes, but no slave is in sync, and this master waits for none. The messages
+	// that it acknowledges now are lost with its disk.
+	// Remedy: Start the slaves and check that they reach the master's --ha, or remove them. To refuse messages instead,
+	// set --in-sync (Options.Acks) to 1. See docs/replication.md#when-a-message-is-acknowledged.
+	SingleCopy = Kind{"single-copy", "acknowledged messages have a single copy", restartPatience}
+
 	// AcksLowered: the master waits for fewer slaves than the --in-sync (Options.Acks) of a connected node asks for,
 	// although enough slaves are in sync. So messages have fewer copies than intended.
 	// Remedy: Raise the number with "warmlog in-sync", or restart the named nodes with the lower number.

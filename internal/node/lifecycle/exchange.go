@@ -22,6 +22,8 @@ const (
 	// deliveryTimeout is the time by which a node that hangs, but stays connected, can delay a planned stop. It leaves
 	// half of the 10 s after which Docker kills a process.
 	deliveryTimeout = 5 * time.Second
+	// minDelivery is the part of it that a Close keeps, however long the node has waited for a successor.
+	minDelivery = time.Second
 )
 
 // maintenanceLoop saves the offsets and sends them to the other nodes, until the node closes.
@@ -81,8 +83,8 @@ func (n *Node) shareOffsets() {
 
 // deliverAll begins Close. A master with slaves refuses further writes, and waits until they have the end of its log.
 // That has the receipts and acknowledgements of work queues, which no caller may have waited for.
-func (n *Node) deliverAll() {
-	ctx, cancel := context.WithTimeout(context.Background(), deliveryTimeout)
+func (n *Node) deliverAll(limit time.Duration) {
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	if !n.replication.IsMaster() || len(n.replication.Others(nil)) == 0 {
 		n.deliverOffsets(ctx)

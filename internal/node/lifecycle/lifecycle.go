@@ -20,6 +20,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/internal/node/offsets"
@@ -199,8 +200,9 @@ func (n *Node) Close() error {
 }
 
 func (n *Node) close() error {
-	n.stop() // first: no commit succeeds from here on
-	n.deliverAll()
+	waited := private.Of(n.replication).BeginClose()
+	n.stop() // before the delivery: no commit succeeds from here on
+	n.deliverAll(max(deliveryTimeout-waited, minDelivery))
 	replicationErr := n.replication.Close()
 	n.done.Wait()
 	offsetsErr := n.offsets.Close() // while the store is locked

@@ -19,6 +19,14 @@ type View interface {
 	// FindCluster returns which of the two default names the other voters have, or the name of the lease if none of
 	// them answers. The result is final once the voter of the lease belongs to a group.
 	FindCluster(ctx context.Context) (name string, isFinal bool)
+
+	// Attach tells the other voters the name of the node that uses this lease. A voter without a node is an arbiter.
+	Attach(node string)
+	// HaveOtherNodes reports whether another voter runs beside a node whose name is not among the removed ones. So a
+	// master knows of nodes that have never reached it.
+	HaveOtherNodes(removed []string) bool
+	// Addresses returns the configured addresses of the voters. The caller must not change them.
+	Addresses() []string
 }
 
 // Viewer is a lease that embeds an [Access].

@@ -65,6 +65,8 @@ type Report struct {
 	Full    bool `json:"full,omitempty"`    // its store refuses producers
 	Stuck   bool `json:"stuck,omitempty"`   // it cannot save its state, and follows no leader
 	Leaving bool `json:"leaving,omitempty"` // it is being closed
+	// Lagging are the names in the in-sync set of a leader that could not replace it now. Release 0.6 sends none.
+	Lagging []string `json:"lagging,omitempty"`
 	// Legacy is set for a node of release 0.2, whose report the driver has inferred.
 	Legacy bool `json:"-"`
 }
@@ -90,7 +92,7 @@ func (c *Core) Report() Report {
 		Master: cmp.Or(c.state.Master, c.link.accepted), Acks: c.state.Policy.Acks, Restore: c.state.Policy.Restore,
 		AcksChanged: c.state.Policy.Changed, AcksEpoch: c.state.AcksEpoch,
 		Leader: leader, Aliases: s.Aliases, Stood: s.Stood, Slaves: s.Slaves, Removals: s.Removals,
-		Full: c.seen.Full, Stuck: c.resume != 0, Leaving: c.leaving != nil,
+		Full: c.seen.Full, Stuck: c.resume != 0, Leaving: c.leaving != nil, Lagging: c.lagging(),
 	}
 }
 

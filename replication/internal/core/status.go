@@ -21,6 +21,10 @@ type Status struct {
 	Vacant bool
 	// Acks is the number of slaves that the node waits for as the leader, or would. Restore is as in [Policy].
 	Acks, Restore int
+	// LacksSuccessor is set at an elected leader that no other node could replace now.
+	LacksSuccessor bool
+	// KnowsOthers is set if the options or the state name another node that was not removed.
+	KnowsOthers bool
 }
 
 // Status returns the current status.
@@ -44,6 +48,10 @@ func (c *Core) Status() Status {
 	case l != nil && !l.open:
 		s.Waiting = "the in-sync set does not have the whole log yet"
 	}
+	s.LacksSuccessor = c.lacksSuccessor()
+	s.KnowsOthers = slices.ContainsFunc(c.contacts, func(k contact) bool {
+		return k.name != c.config.Name && !c.state.Removals.has(k.name, k.address)
+	})
 	s.Lease, s.Vacant = c.election.lease.Epoch, c.isVacant()
 	if s.Vacant {
 		s.Unelected = c.election.problem
