@@ -53,6 +53,10 @@ type Cluster struct {
 	Epoch    int64    // of the last leader; 0: there was none
 	Leader   *Member  // nil: there is none
 	InSync   []Member // empty: the cluster is new
+	// Inherited is set if Epoch and InSync may be out of date, because the lease has begun again with an earlier state.
+	// An election then needs an answer from all known nodes. Only a successful SetInSync, also of an equal set, and an
+	// Acquire with Replace clear it.
+	Inherited bool
 }
 
 // Member is a node of a cluster.

@@ -200,7 +200,9 @@ func (t Term) toCore() core.Lease {
 func termOf(l core.Lease) Term { return Term{Epoch: l.Epoch, Until: began.Add(l.Until), Key: l.Key} }
 
 func (c Cluster) toCore() core.Cluster {
-	cluster := core.Cluster{Revision: c.Revision, Epoch: c.Epoch, Leader: (*core.Member)(c.Leader)}
+	cluster := core.Cluster{
+		Revision: c.Revision, Epoch: c.Epoch, Leader: (*core.Member)(c.Leader), Inherited: c.Inherited,
+	}
 	for _, m := range c.InSync {
 		cluster.InSync = append(cluster.InSync, core.Member(m))
 	}

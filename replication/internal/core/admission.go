@@ -125,6 +125,7 @@ func (c *Core) retake(other Member, why string) {
 	a := &attempt{grant: byConfiguration, since: c.now, fenced: true, resumes: true, began: c.now}
 	if c.config.Elected {
 		a.grant, a.members = byLease, c.lead.possibleMembers()
+		a.distrusts, a.inherited = c.lead.inherited, c.lead.inherited
 	}
 	a.again = true
 	c.attempt = a

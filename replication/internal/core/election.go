@@ -61,6 +61,7 @@ func (w Watched) apply(c *Core) {
 		}
 	}
 	c.dropAliases()
+	mayHaveOtherSet := w.Epoch != old.Epoch || len(w.InSync) == 0 || w.Inherited != old.Inherited
 	switch {
 	case e.lease.Epoch != 0 && w.Epoch <= e.lease.Epoch:
 		c.checkOwnLease()
@@ -68,8 +69,8 @@ func (w Watched) apply(c *Core) {
 		c.followElected()
 	case e.lease.Epoch != 0:
 		c.resign(ErrLeaseLost)
-	case c.attempt != nil && !e.acquiring && !c.attempt.forced && (w.Epoch != old.Epoch || len(w.InSync) == 0):
-		c.attempt = nil // the set may be another one
+	case c.attempt != nil && !e.acquiring && !c.attempt.forced && mayHaveOtherSet:
+		c.attempt = nil
 	}
 }
 
@@ -158,7 +159,8 @@ func (c *Core) startElection(replaces bool) {
 	c.election.seeking = cmp.Or(c.election.seeking, c.now)
 	c.attempt = &attempt{
 		grant: byLease, since: c.election.seeking, began: c.now,
-		members: cluster.InSync, replaces: replaces, distrusts: c.isLeaseBehind(),
+		members: cluster.InSync, replaces: replaces,
+		distrusts: c.isLeaseBehind() || cluster.Inherited, inherited: cluster.Inherited,
 	}
 	c.listContacts(c.located(cluster.InSync))
 	c.advanceAttempt()
@@ -172,9 +174,16 @@ func (c *Core) hasMoved() bool {
 
 // mustAdvertise reports whether a member takes the lease although its proof has failed. If all nodes have moved, none
 // reaches another one. They connect to the holder of the lease, which repeats the proof, and releases it if that fails.
+//
+// An inherited set also needs the nodes outside of it, which do not stand, and so tell no node that they have moved. A
+// lease that is only behind must not be taken, because its new epoch would hide that.
 func (c *Core) mustAdvertise() bool {
 	a := c.attempt
-	return a.grant == byLease && !a.fenced && !a.distrusts && c.hasMoved() && c.now >= c.election.advertise
+	seeksOthers := c.hasMoved() && !a.distrusts
+	if a.inherited {
+		seeksOthers = c.hasMoved() || c.now-a.since >= c.grace()
+	}
+	return a.grant == byLease && !a.fenced && seeksOthers && c.now >= c.election.advertise
 }
 
 // delayAdvertising makes the next such attempt wait longer than the last one. A forced promotion needs a vacant lease.
@@ -208,7 +217,10 @@ func (c *Core) forceElection(force bool) {
 	case e.acquiring: // for an abandoned take-over, so the answer may be a lease that has kept its set
 		c.finishPromotion(fmt.Errorf("%w: an earlier request for it is still running: try again", ErrLeaseTaken))
 	default:
-		c.attempt = &attempt{grant: byLease, forced: true, since: c.now, members: e.cluster.InSync, replaces: true}
+		c.attempt = &attempt{
+			grant: byLease, forced: true, since: c.now,
+			members: e.cluster.InSync, replaces: true, inherited: e.cluster.Inherited,
+		}
 		c.surveyAnew(c.located(e.cluster.InSync))
 	}
 }
@@ -216,6 +228,10 @@ func (c *Core) forceElection(force bool) {
 // acquire asks the lease for the term of a take-over.
 func (c *Core) acquire() {
 	e, a := &c.election, c.attempt
+	if e.cluster.Inherited && !a.inherited && !a.forced { // it has changed during an earlier request
+		c.attempt = nil
+		return
+	}
 	if c.isLeaseBehind() && !a.distrusts && !a.forced { // the survey has found a later term
 		a.distrusts = true
 		return

@@ -134,6 +134,8 @@ type Cluster struct {
 	Epoch    int64   // the number of the last term
 	Leader   *Member // nil: there is none
 	InSync   []Member
+	// Inherited is set while Epoch and InSync may be out of date: see inherited.go.
+	Inherited bool
 }
 
 // Lease is the lease of one term.

@@ -20,6 +20,8 @@ type inSyncSet struct {
 	failed   bool // the last change has failed
 	live     int  // see Quorum.Live
 	scratch  []Member
+	// inherited is set until this leader has replaced an inherited set, whose members may lack confirmed records.
+	inherited bool
 
 	progress []progress
 	samples  []sample // of the last DeadAfter, and one before
@@ -118,7 +120,8 @@ func (c *Core) beginInSyncSet() {
 	if a.replaces {
 		l.stored = []Member{c.self()}
 	}
-	if a.again {
+	l.inherited = a.inherited && !a.replaces
+	if a.again || l.inherited { // so the leader stores a set, even an equal one
 		l.possible = a.members
 	}
 	for _, m := range l.stored {
@@ -212,7 +215,8 @@ func (c *Core) wantedSet() []Member {
 	}
 	for _, m := range l.stored {
 		replaced := slices.ContainsFunc(want, m.sharesPlace)
-		if !replaced && (c.keepsUp(m) || responsive < c.state.Policy.Acks) {
+		staysEligible := responsive < c.state.Policy.Acks && !l.inherited
+		if !replaced && (c.keepsUp(m) || staysEligible) {
 			want = append(want, m)
 		}
 	}
@@ -281,7 +285,8 @@ func (c *Core) haveJoined(change *setChange) bool {
 		change.mark = c.seen.End
 	}
 	return !slices.ContainsFunc(change.members, func(m Member) bool {
-		return !slices.ContainsFunc(c.lead.stored, m.is) && !c.holds(m, change.mark)
+		isNew := c.lead.inherited || !slices.ContainsFunc(c.lead.stored, m.is)
+		return isNew && !c.holds(m, change.mark)
 	})
 }
 
@@ -307,7 +312,7 @@ func (e Stored) apply(c *Core) {
 		return
 	}
 	if e.Err == nil {
-		l.stored, l.possible = l.change.members, nil
+		l.stored, l.possible, l.inherited = l.change.members, nil, false
 		c.notice(slog.LevelInfo, "the in-sync set has changed", slog.Any("members", l.stored))
 	} else {
 		l.retry = c.now + retryInterval

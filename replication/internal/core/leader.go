@@ -82,7 +82,7 @@ func (c *Core) safeEnd() int64 {
 	last := s.Epochs.Last()
 	suffices := s.Policy.Acks == 1
 	if a.grant == byLease { // the set of an earlier term may have been larger
-		suffices = len(a.members) == 2 && !a.replaces && s.Term.Number == last.Term+1 &&
+		suffices = len(a.members) == 2 && !a.replaces && !a.inherited && s.Term.Number == last.Term+1 &&
 			slices.ContainsFunc(a.members, func(m Member) bool { return m.Name == s.Leader.Name })
 	}
 	if suffices && s.Leader.Name != "" && s.Policy.Confirms && s.Policy.Cached && c.seen.End >= last.Start {

@@ -110,10 +110,13 @@ func (c *Core) proveWithSet(n *census) obstacle {
 			silent++
 		}
 	}
+	needsAll := a.replaces || a.distrusts && !a.inherited
 	switch {
-	case n.silent == 0 && (silent == 0 || a.distrusts || a.replaces): // else another node has a member's address
+	case a.inherited && len(c.missingNodes()) > 0:
+		return unproven
+	case n.silent == 0 && (silent == 0 || needsAll): // else another node has a member's address
 		return none
-	case a.distrusts || a.replaces:
+	case needsAll:
 		return unproven
 	case c.proves(best), best == Likely && silent == 0:
 		return none
@@ -134,19 +137,13 @@ func (c *Core) proves(e Evidence) bool {
 
 // evidenceOf returns the evidence of a member of the in-sync set. One with a new disk has answered, but proves nothing.
 func (c *Core) evidenceOf(m Member) (e Evidence, answered bool) {
-	add := func(r *Report) {
+	for _, r := range c.answers() {
 		isMember, isSure := r.identity().standsFor(m, c.attempt.members)
 		hasName := r.Member.Name == m.Name && len(r.Aliases) == 0 // a store with an alias has taken it from the member
 		if isSure || hasName && r.Legacy {
 			e = max(e, r.Evidence)
 		}
 		answered = answered || isMember || hasName
-	}
-	add(new(c.Report()))
-	for i := range c.contacts {
-		if r := c.answerOf(&c.contacts[i]); r != nil && r.Member.Name != c.config.Name {
-			add(r)
-		}
 	}
 	return e, answered
 }
@@ -249,6 +246,15 @@ func (c *Core) represents(i int) bool {
 
 func (k *contact) isSameNode(other *contact) bool {
 	return k.name == other.name && (k.name != "" || k.address == other.address)
+}
+
+// explainObstacle describes what a take-over whose proof has failed waits for.
+func (c *Core) explainObstacle() string {
+	why := c.explainSelf() + "; it waits for other nodes: " + c.explainOthers()
+	if missing := c.explainMissing(); c.attempt.inherited && missing != "" {
+		return why + "; " + missing
+	}
+	return why
 }
 
 // explainSelf describes why this node does not lead on its own authority.

@@ -40,7 +40,7 @@ func (c *Core) Status() Status {
 	case a != nil && a.copying != "":
 		s.Waiting = "it copies what it lacks from " + a.copying
 	case a != nil && a.obstacle != none:
-		s.Waiting = c.explainSelf() + "; it waits for other nodes: " + c.explainOthers()
+		s.Waiting = c.explainObstacle()
 	case a != nil:
 		s.Waiting = "it compares its log with those of the other nodes"
 	case l != nil && l.handOver != nil:

@@ -32,9 +32,10 @@ type attempt struct {
 	master string // of a promotion: the address of the master that this node has followed
 
 	// With a lease, members is the in-sync set. replaces: this node becomes its only member. distrusts: the set may
-	// lack nodes that have confirmed records.
+	// lack nodes that have confirmed records. inherited: the lease says so itself, and still does after an Acquire.
 	members             []Member
 	replaces, distrusts bool
+	inherited           bool
 	leavers             []Member // they have reported that they are being closed
 
 	obstacle obstacle // of the last proof
@@ -157,6 +158,11 @@ func (c *Core) advanceAttempt() {
 	if a.copying != "" || c.election.acquiring {
 		return
 	}
+	if a.inherited {
+		for _, m := range c.missingNodes() {
+			c.addContact(m)
+		}
+	}
 	for i := range c.contacts {
 		if k := &c.contacts[i]; c.answerOf(k) == nil {
 			c.ask(k, retryInterval)
@@ -187,6 +193,9 @@ func (c *Core) highestNumber() int64 {
 // stall handles a proof that has failed. A promotion fails with it, and a node that has the lease lets others try.
 func (c *Core) stall() {
 	if a := c.attempt; a.grant == byOperator || a.grant == byLease && a.fenced {
+		if a.inherited { // the status names the missing nodes until the next attempt, too
+			c.noteProblem(slog.LevelWarn, errors.New(c.explainObstacle()))
+		}
 		c.abandon(c.lossError())
 		c.election.abstain(c.now + hesitation)
 	}
@@ -258,7 +267,7 @@ func (c *Core) hasHeardEnough() bool {
 
 // mayKnowTooFew reports whether the saved list of the other nodes may be an old one.
 func (c *Core) mayKnowTooFew() bool {
-	return (c.evidence < Kept || c.hasMoved()) && !c.attempt.replaces
+	return (c.evidence < Kept || c.hasMoved() || c.attempt.inherited) && !c.attempt.replaces
 }
 
 // copyNext begins a copy from the best log, if that is not this one. Then it gets the documents of the other nodes,
