@@ -59,6 +59,11 @@ var errUnasked = errors.New("it has not answered yet")
 
 func (s sighting) answers() bool { return s.err == nil }
 
+// hasAddress reports whether a voter that answers was found at an address, by this process or by itself.
+func (s sighting) hasAddress(address string) bool {
+	return address != "" && (address == s.address || address == s.card.Address)
+}
+
 // start polls the list until ctx ends.
 func (b *book) start(ctx context.Context, o *Options, own func() *card) {
 	b.ctx, b.o, b.own = ctx, o, own
@@ -129,7 +134,11 @@ func (b *book) nextCard(p *place, last *card) (*card, error) {
 	if !answer.Card.isValid() {
 		return nil, errNoVoter
 	}
-	for _, m := range answer.Card.Members {
+	members := answer.Card.Members
+	if answer.Card.isAtHome() { // a copy at another address, as in a test system, must leave the original group alone
+		members = answer.Card.past().Members
+	}
+	for _, m := range members {
 		b.mention(m.Address)
 	}
 	return answer.Card, nil

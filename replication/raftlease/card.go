@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 )
@@ -92,7 +93,7 @@ type card struct {
 	Address string  `json:"address,omitempty"` // at which it has found itself
 	Former  voterID `json:"former,omitempty"`  // the ID of the state that it has given up
 
-	// Sees are the voters of its list, in order, while it has no group and all of them answer.
+	// Sees are the voters with which it would found a group, in order, once all of them answer and have none.
 	Sees []voterID `json:"sees,omitempty"`
 
 	Group    group    `json:"group,omitzero"`
@@ -101,9 +102,19 @@ type card struct {
 	Revision int64    `json:"revision,omitempty"`
 	Members  members  `json:"members,omitempty"`
 
-	// Node is the name of the node in its process, which is empty at an arbiter. Release 0.6 sends none.
-	Node *string `json:"node,omitempty"`
+	// Release 0.6 sends none of the following fields.
+
+	// Node is the name of the node in its process, which is empty at an arbiter.
+	Node *string       `json:"node,omitempty"`
+	TTL  time.Duration `json:"ttl,omitempty"` // of its options
+	Last progress      `json:"last,omitzero"` // the last entry of its log
+	// Home is the address of the state that it has given up. Past are the members that it had then, while it has no
+	// newer ones.
+	Home string `json:"home,omitempty"`
+	Past past   `json:"past,omitzero"`
 }
+
+func (c *card) isOfRelease06() bool { return c.TTL == 0 }
 
 func (c *card) leads() bool { return c.Leader == c.ID }
 
@@ -112,7 +123,8 @@ func (c *card) isValid() bool {
 	isInvalid := func(m member) bool {
 		return m.ID == "" || !isPlain(string(m.ID)) || m.Address != "" && checkAddress(m.Address) != nil
 	}
-	return c != nil && len(c.Members) <= maxAddresses && !slices.ContainsFunc(c.Members, isInvalid) &&
+	areValid := func(all members) bool { return len(all) <= maxAddresses && !slices.ContainsFunc(all, isInvalid) }
+	return c != nil && areValid(c.Members) && areValid(c.Past.Members) &&
 		!isInvalid(member{ID: c.ID, memory: memory{Address: c.Address}})
 }
 

@@ -17,8 +17,6 @@ const (
 	hedgeAfter = 300 * time.Millisecond
 )
 
-var errNoGroup = errors.New("the voters have no group yet: at first all of them must run, with the same list")
-
 // ask repeats a request until the leader of the voters has answered it, or until ctx ends.
 //
 // The request goes to that leader first. The leader may be dead, hang, or be cut off from this process only. So the
@@ -98,7 +96,7 @@ func (b *book) explain(end, failure error) error {
 	case len(v.running()) == 0:
 		failure = errors.New("no voter answers")
 	case v.group().isZero():
-		failure = errNoGroup
+		failure = v.whyNoGroup()
 	case len(members) > 0 && !members.hasMajority(v.of(v.group()).answers):
 		failure = errors.New("no majority of the voters answers: start the others, or recover if they are lost")
 	}

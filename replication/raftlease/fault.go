@@ -33,7 +33,7 @@ func (l *Lease) Fault() error {
 func (v view) problems() (err error) {
 	g := v.group()
 	if g.isZero() {
-		return errors.Join(errNoGroup, v.silence())
+		return errors.Join(v.whyNoGroup(), v.silence())
 	}
 	for _, m := range v.members() {
 		if v.answers(m.ID) {

@@ -3,38 +3,67 @@ package raftlease
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
-
-	"github.com/warmlog/warmlog/internal/base/wake"
+	"time"
 )
 
 // One voter founds a group: it stores a first snapshot with the members and the state. The others join when they find
 // their IDs on its card, and get the snapshot from Raft.
 
-// founders returns the IDs of this voter and of those of its list, in order. It returns nothing unless all of them
-// answer, and no voter that answers has a group.
-func (v view) founders(own voterID) []voterID {
-	all := []voterID{own}
-	for _, s := range v {
-		switch {
-		case s.answers() && !s.card.Group.isZero(), s.listed && !s.answers():
-			return nil
-		case s.listed:
-			all = append(all, s.card.ID)
+// founders returns the IDs of the voters with which this one would found a group, in order, or nothing. These are the
+// voters on the seats of an earlier group, which they then succeed: see healing.go.
+//
+// If no voter remembers members, they are this voter and those of its list. The same holds after all directories were
+// copied to other addresses. The originals may still run then, so the new group has an origin of its own.
+func (v view) founders(own voterID) (ids []voterID, succeeds group) {
+	newest := v.newest()
+	filled, empty := v.seats(newest.Members)
+	hasGroup := func(s sighting) bool { return !s.card.Group.isZero() }
+	hasMoved := func(s sighting) bool { return s.listed && s.card.hasMoved() }
+	switch running := v.running(); {
+	case len(filled) > 0 && len(empty) == 0:
+		if slices.ContainsFunc(filled, hasGroup) || !filled.answers(own) {
+			return nil, group{}
 		}
+		return filled.ids(own), newest.Group
+	case len(empty) > 0 && !slices.ContainsFunc(running, hasMoved):
+		return nil, group{}
+	case v.silence() != nil || slices.ContainsFunc(running, hasGroup):
+		return nil, group{}
+	default:
+		return slices.DeleteFunc(running, func(s sighting) bool { return !s.listed }).ids(own), group{}
+	}
+}
+
+// ids returns the IDs of some voters and of a further one, in order.
+func (v view) ids(further voterID) []voterID {
+	all := []voterID{further}
+	for _, s := range v {
+		all = append(all, s.card.ID)
 	}
 	slices.Sort(all)
 	return slices.Compact(all)
 }
 
-// foundFirst founds a group if all voters of the list wait for one, and this voter has the lowest ID. They must agree
-// on the list, or two groups could count on the same voter. The caller holds switching.
-func (v *voter) foundFirst(seen view) error {
+// plan is a group that this voter is going to found. Voters without a group keep their memories for as long as their
+// IDs, so the plan holds while the IDs do.
+type plan struct {
+	ids   []voterID
+	group group
+	state leaseState
+	due   time.Time
+}
+
+// foundIfAgreed founds a group if all its voters wait for one, and this voter has the lowest ID. They must agree on
+// these voters, or two groups could count on the same one. The caller holds switching.
+func (v *voter) foundIfAgreed(seen view) error {
 	own := v.storage.get().ID
-	ids := seen.founders(own)
-	if len(ids) == 0 || ids[0] != own {
+	ids, succeeds := seen.founders(own)
+	if len(ids) == 0 || ids[0] != own || v.recoveries.Load() > 0 {
+		v.plan = plan{}
 		return nil
 	}
 	var others view
@@ -45,12 +74,38 @@ func (v *voter) foundFirst(seen view) error {
 		}
 		others = append(others, other)
 	}
-	// If the files of all voters were copied, they still know the in-sync set.
-	_, state, err := v.recall(others)
-	if err != nil {
-		return nil //nolint:nilerr // the voter that has failed is silent at the next tick, or answers then
+	if !slices.Equal(v.plan.ids, ids) {
+		v.plan = v.makePlan(ids, succeeds, seen)
 	}
-	return v.found(group{}.successor(), others, state)
+	if v.plan.ids == nil || time.Now().Before(v.plan.due) {
+		return nil
+	}
+	p := v.plan
+	v.plan = plan{}
+	return v.found(p.group, others, p.state)
+}
+
+// makePlan returns the zero value if a voter fails to tell what it remembers. The next tick tries again.
+func (v *voter) makePlan(ids []voterID, succeeds group, seen view) plan {
+	// A voter without a seat may remember more, for example one that an operator has just removed.
+	sources := slices.DeleteFunc(seen.running(), func(s sighting) bool {
+		isKin := !succeeds.isZero() && s.card.past().Group.Origin == succeeds.Origin
+		return s.card.ID == ids[0] || !isKin && !slices.Contains(ids, s.card.ID)
+	})
+	latest, state, err := v.recall(sources)
+	if err != nil {
+		return plan{}
+	}
+	if latest.supersedes(succeeds) {
+		succeeds = latest
+	}
+	p := plan{ids: ids, group: succeeds.successor(), state: state}
+	if !latest.isZero() || !succeeds.isZero() {
+		p.due = time.Now().Add(max(state.TTL, time.Duration(v.ttl.Load())))
+	}
+	// The remembered holder may have been replaced since, and must not renew its term.
+	p.state.Holder, p.state.Inherited = nil, len(state.InSync) > 0
+	return p
 }
 
 // recall returns the latest group and the newest state that this voter or one of some others remembers.
@@ -86,57 +141,16 @@ func (v *voter) found(g group, others view, state leaseState) error {
 	return v.replace(func(s *saved) { s.enter(g, first) })
 }
 
-// survivors returns the voters that begin again after the loss of a majority: the members that answer, and the voters
-// without a group.
-func (v view) survivors() (view, error) {
-	members, group := v.members(), v.of(v.group())
-	if members.hasMajority(group.answers) {
-		return nil, refusal("a majority of the voters answers, so they need no recovery: remove or replace the others")
+// whyNoGroup explains a view in which no voter has a group.
+func (v view) whyNoGroup() error {
+	all := v.newest().Members
+	_, empty := v.seats(all)
+	switch {
+	case len(all) == 0:
+		return errors.New("the voters have no group yet: at first all of them must run, with the same list")
+	case len(empty) == 0:
+		return errors.New("the voters have given up their state, and begin again after a TTL")
 	}
-	all := slices.DeleteFunc(group, func(s sighting) bool {
-		return len(members) > 0 && !members.has(s.card.ID)
-	})
-	for _, s := range v.running() {
-		if s.card.Group.isZero() {
-			all = append(all, s)
-		}
-	}
-	if len(all) == 0 {
-		return nil, refusal("no member of the voters answers: start a voter with an empty directory, and try again")
-	}
-	return all, nil
-}
-
-// recoverGroup handles a request of the kind kindRecover.
-func (v *voter) recoverGroup() (group, error) {
-	before := v.storage.get()
-	others := func() (view, error) {
-		all, err := v.book.look().survivors()
-		return slices.DeleteFunc(all, func(s sighting) bool { return s.card.ID == before.ID }), err
-	}
-	survivors, err := others()
-	if err != nil {
-		return group{}, err
-	}
-	_, state, err := v.recall(survivors)
-	if err != nil {
-		return group{}, err
-	}
-	// The lost majority may have granted a term that no survivor knows. A voter that only restarts can return now.
-	wake.Pause(v.ctx, cmp.Or(state.TTL, v.o.TTL))
-	v.switching.Lock()
-	defer v.switching.Unlock()
-	if now := v.storage.get(); now.ID != before.ID || now.Group != before.Group || v.ctx.Err() != nil {
-		return group{}, refusal("the voter has changed its group meanwhile, or stops")
-	}
-	if survivors, err = others(); err != nil {
-		return group{}, err
-	}
-	latest, state, err := v.recall(survivors)
-	if err != nil {
-		return group{}, err
-	}
-	v.o.Logger.Warn("the voters begin again at the request of an operator", "epoch", state.Epoch)
-	next := latest.successor()
-	return next, v.found(next, survivors, state)
+	return fmt.Errorf("the voters have given up their state, and wait for their member at %q: "+
+		"start it, or recover if it is lost", empty[0].Address)
 }

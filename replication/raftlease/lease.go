@@ -61,7 +61,8 @@ func Open(o Options) (*Lease, error) {
 }
 
 // Close stops the voter, and closes the connections. Close the node first, so that it can hand over. If the voter leads
-// the others, it passes that on, which takes two seconds at most. Close does not end a term; see [Lease.Release].
+// the others, it passes that on, which takes half a TTL or two seconds at most. Close does not end a term; see
+// [Lease.Release].
 func (l *Lease) Close() error { return l.close() }
 
 func (l *Lease) shutDown() (err error) {
@@ -100,7 +101,7 @@ func (l *Lease) ask(ctx context.Context, r request, limit time.Duration) (*respo
 }
 
 func (l *Lease) read(ctx context.Context) (leaseState, error) {
-	answer, err := l.ask(ctx, request{Kind: kindRead}, l.o.TTL)
+	answer, err := l.ask(ctx, request{Kind: kindRead, Inherits: true}, l.o.TTL)
 	if err != nil {
 		return leaseState{}, err
 	}
@@ -146,7 +147,7 @@ func until(asked time.Time, ttl time.Duration) time.Time { return asked.Add(ttl 
 func (l *Lease) Acquire(ctx context.Context, c replication.Candidate) (replication.Term, error) {
 	t, asked := replication.Term{Key: rand.Int64()}, time.Now()
 	result, err := l.submit(ctx, command{
-		Op: opAcquire, Key: t.Key, TTL: l.o.TTL,
+		Op: opAcquire, Key: t.Key, TTL: l.o.TTL, Inherits: true,
 		Member: c.Member, Epoch: c.Epoch, Revision: c.Revision, Replace: c.Replace,
 	})
 	switch {
@@ -178,6 +179,9 @@ func (l *Lease) Renew(ctx context.Context, t replication.Term) (replication.Term
 	result, err := l.submit(ctx, command{Op: opRenew, Key: t.Key})
 	if err == nil && result.Verdict == done {
 		t.Until = until(asked, result.State.TTL)
+		if l.voter != nil {
+			l.voter.key.Store(t.Key)
+		}
 	}
 	return t, cmp.Or(err, result.Verdict.err())
 }

@@ -21,6 +21,8 @@ type leaseState struct {
 	Holder   *holder              `json:"holder,omitempty"`
 	TTL      time.Duration        `json:"ttl,omitempty"` // of the last holder
 	InSync   []replication.Member `json:"inSync,omitempty"`
+	// Inherited is as in [replication.Cluster]. Voters of release 0.6 drop it, so no verdict may depend on it.
+	Inherited bool `json:"inherited,omitempty"`
 }
 
 type holder struct {
@@ -30,11 +32,20 @@ type holder struct {
 }
 
 func (s leaseState) cluster() replication.Cluster {
-	c := replication.Cluster{Revision: s.Revision, Epoch: s.Epoch, InSync: s.InSync}
+	c := replication.Cluster{Revision: s.Revision, Epoch: s.Epoch, InSync: s.InSync, Inherited: s.Inherited}
 	if s.Holder != nil {
 		c.Leader = &s.Holder.Member
 	}
 	return c
+}
+
+// forRelease06 returns the state for a node that does not know of inherited sets. Such a node compares the logs of all
+// known nodes if the lease has an earlier epoch than it has itself, as after the restore of etcd.
+func (s leaseState) forRelease06() leaseState {
+	if s.Inherited && s.Holder == nil {
+		s.Epoch = 0
+	}
+	return s
 }
 
 // operation is the kind of a command.
@@ -60,6 +71,9 @@ type command struct {
 	Replace  bool                 `json:"replace,omitempty"`
 	TTL      time.Duration        `json:"ttl,omitempty"`
 	InSync   []replication.Member `json:"inSync,omitempty"`
+	// Inherits is set in an opAcquire if the candidate is going to store a set in place of an inherited one. Release 0.6
+	// is not, so its election ends the inheritance.
+	Inherits bool `json:"inherits,omitempty"`
 }
 
 // verdict is the answer to a command.
@@ -179,6 +193,7 @@ func (s leaseState) acquired(c *command) (leaseState, verdict) {
 		return s, notInSync
 	}
 	s.Epoch = max(s.Epoch, c.Epoch) + 1
+	s.Inherited = s.Inherited && c.Inherits && !c.Replace
 	s.Holder, s.TTL = &holder{Member: c.Member, Key: c.Key}, c.TTL
 	s.Revision++
 	return s, done
@@ -196,7 +211,7 @@ func (s leaseState) renewed() leaseState {
 func (s leaseState) stored(c *command) (leaseState, verdict) {
 	switch {
 	case c.Revision == s.Revision:
-		s.InSync = c.InSync
+		s.InSync, s.Inherited = c.InSync, false
 		s.Revision++
 	case !slices.Equal(s.InSync, c.InSync):
 		return s, outdated

@@ -12,7 +12,7 @@ import (
 
 // A voter becomes a member in three steps, each of which is an entry of the log. So the next leader completes a change.
 //
-//  1. It is added without a vote, by an operator or as the successor of a silent member.
+//  1. It is added without a vote, by an operator or as the successor of a member: see predecessor.
 //  2. When it has caught up, the member whose successor it is is removed.
 //  3. It gets its vote.
 
@@ -44,30 +44,63 @@ func (s *session) takeStep(own *card, seen view) error {
 		predecessor := own.Members.predecessor(other, seen)
 		hasCaughtUp := isMember && c.Group == own.Group && c.Revision == own.Revision
 		switch {
-		case predecessor != "" && s.v.silenceOf(predecessor) < pollTimeout:
+		case predecessor != "" && !seen.answers(predecessor) && s.v.silenceOf(predecessor) < pollTimeout:
 			// It may only have moved, and then reports its new address within that time.
-		case !isMember && c.Group.isZero() && predecessor != "":
+		case !isMember && (c.Group.isZero() || c.Group == own.Group) && predecessor != "":
 			return s.enlist(own, other)
 		case hasCaughtUp && predecessor != "":
 			return s.dismiss(own, seen, predecessor)
 		case hasCaughtUp:
 			s.v.o.Logger.Info("a voter gets its vote", "voter", c.ID, "address", other.address)
-			return s.raft.AddVoter(raft.ServerID(c.ID), raft.ServerAddress(c.ID), 0, stallAfter).Error()
+			return s.raft.AddVoter(raft.ServerID(c.ID), raft.ServerAddress(c.ID), 0, s.v.pace().stall()).Error()
 		}
 	}
 	return nil
 }
 
-// predecessor returns a silent member whose ID or address a voter has had, or nothing.
+// predecessor returns the member whose place a voter takes, or nothing. That is
+//
+//   - a silent member at whose address it runs,
+//   - a silent member with a copy of whose state it has begun, unless it has been a member since, or
+//   - a clone of itself at another address, which has taken its place while it was away.
 func (all members) predecessor(successor sighting, seen view) voterID {
 	c := successor.card
+	isNew := c.Group.isZero() || all.has(c.ID)
 	for _, m := range all {
-		hasAddress := m.Address != "" && (m.Address == c.Address || m.Address == successor.address)
-		if !seen.answers(m.ID) && (m.ID == c.Former || hasAddress) {
+		other, answers := seen.find(m.ID)
+		switch {
+		case m.ID == c.ID:
+		case answers && c.isOriginalOf(other.card):
+			return m.ID
+		case !answers && (successor.hasAddress(m.Address) || isNew && m.ID == c.Former):
 			return m.ID
 		}
 	}
 	return ""
+}
+
+// isOriginalOf reports whether another voter has begun with a copy of the state of this one, at another address.
+func (c *card) isOriginalOf(other *card) bool {
+	// The clone of a volume can keep the ID. The original is then the one that seems to be rolled back.
+	hasHad := func(id voterID) bool { return id != "" && id == c.Former && c.isAtHome() }
+	if hasHad(other.ID) {
+		return other.Address != c.Address
+	}
+	return other.hasMoved() && (other.Former == c.ID || hasHad(other.Former))
+}
+
+// giveUpClaim lets a copy at another address forget the ID of its original, once it finds that the original still runs
+// or was removed. It then gets a vote only from an operator. The caller holds switching.
+func (v *voter) giveUpClaim(seen view) error {
+	own, voters := v.card(), seen.of(seen.group())
+	if own.Former == "" || !own.hasMoved() || len(voters) == 0 || !voters[0].card.leads() {
+		return nil
+	}
+	if all := voters[0].card.Members; all.has(own.Former) && !seen.answers(own.Former) {
+		return nil
+	}
+	v.o.Logger.Info("the voter is a copy of one that it does not replace: it waits to be added", "original", own.Former)
+	return v.storage.update(v.ctx, func(s *saved) { s.Former.ID = "" })
 }
 
 // enlist adds a voter without a vote.
@@ -77,7 +110,7 @@ func (s *session) enlist(own *card, other sighting) error {
 		return nil
 	}
 	s.v.o.Logger.Info("a voter is added", "voter", id, "address", other.address)
-	return s.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(id), 0, stallAfter).Error()
+	return s.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(id), 0, s.v.pace().stall()).Error()
 }
 
 // dismiss removes a member, unless the others could not go on.
@@ -91,7 +124,7 @@ func (s *session) dismiss(own *card, seen view, id voterID) error {
 			"add a voter or remove a silent one first", id)
 	}
 	s.v.o.Logger.Info("a voter is removed", "voter", id, "address", own.Members.get(id).Address)
-	return s.raft.RemoveServer(raft.ServerID(id), 0, stallAfter).Error()
+	return s.raft.RemoveServer(raft.ServerID(id), 0, s.v.pace().stall()).Error()
 }
 
 // add handles a request of the kind kindAdd.

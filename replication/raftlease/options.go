@@ -36,6 +36,8 @@ type Options struct {
 	Cluster string
 
 	// TTL is the time until another node can lead after this one has failed as the master; 0: 4 s. The minimum is 1 s.
+	// The timeouts of the voters grow with it, up to a TTL of a minute. On slow disks, choose 25 times the duration of
+	// a sync or more.
 	TTL time.Duration
 
 	// Security protects the connections with voters. Pass that of replication. Without it, each client that reaches the

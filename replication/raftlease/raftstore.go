@@ -70,6 +70,38 @@ func (s *raftState) entry(index uint64) (_ entry, ok bool) {
 	return s.Log[i], true
 }
 
+// last returns the term and the index of the last entry, which may be that of the snapshot.
+func (s *raftState) last() progress {
+	if n := len(s.Log); n > 0 && s.Log[n-1].Index > s.Snapshot.Index {
+		return progress{s.Log[n-1].Term, s.Log[n-1].Index}
+	}
+	return progress{s.Snapshot.Term, s.Snapshot.Index}
+}
+
+// configuration returns the members after all entries.
+func (s *raftState) configuration() members {
+	for _, e := range slices.Backward(s.Log) {
+		if e.Index > s.Snapshot.Index && e.Type == raft.LogConfiguration {
+			return membersOf(raft.DecodeConfiguration(e.Data))
+		}
+	}
+	return s.Snapshot.Members
+}
+
+func (s *raftState) hasEntry(index, term uint64) bool {
+	e, ok := s.entry(index)
+	return ok && e.Term == term
+}
+
+// install makes a snapshot the newest one. If the log does not lead to it, the entries before its end may be abandoned
+// ones, which this voter must not pass on as a leader. Raft itself replaces those after its end.
+func (s *raftState) install(next snapshot) {
+	if !s.hasEntry(next.Index, next.Term) {
+		s.Log = slices.DeleteFunc(slices.Clone(s.Log), func(e entry) bool { return e.Index <= next.Index })
+	}
+	s.Snapshot = next
+}
+
 func membersOf(c raft.Configuration) (all members) {
 	for _, s := range c.Servers {
 		all = append(all, member{ID: voterID(s.ID), Votes: s.Suffrage == raft.Voter})
@@ -229,7 +261,7 @@ func (s *sink) Close() error {
 	}
 	return s.store.update(func(content *saved) {
 		if s.head.Index >= content.Snapshot.Index {
-			content.Snapshot = s.head
+			content.install(s.head)
 		}
 	})
 }

@@ -37,7 +37,7 @@ func (v *voter) readiness() error {
 	group := seen.of(seen.group())
 	switch {
 	case seen.group().isZero():
-		return errors.Join(errNoGroup, seen.silence())
+		return errors.Join(seen.whyNoGroup(), seen.silence())
 	case own.Group != seen.group() || !own.Members.get(own.ID).Votes:
 		return errors.New("this voter has no vote: if that lasts, add it to the voters, or run the node without it")
 	case !group.answers(own.Leader):

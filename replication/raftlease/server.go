@@ -148,13 +148,17 @@ func (s *server) handle(r *request) (answer *response, err error) {
 	case !current.leads():
 		return s.forward(current, *r)
 	case r.Kind == kindRead:
-		answer.outcome, err = current.read()
+		if answer.outcome, err = current.read(); !r.Inherits {
+			answer.State = answer.State.forRelease06()
+		}
 	case r.Kind == kindCommand && r.Command != nil && r.Command.Op != opExpire:
 		answer.outcome, err = current.submit(r.Command)
 	case r.Kind == kindAdd:
 		answer.Voter, err = current.add(r.Address)
 	case r.Kind == kindRemove:
 		err = current.remove(r.To)
+	case r.Kind == kindLead:
+		err = current.passLead(r.To)
 	default:
 		err = refusef("the voter knows no request %.20q", r.Kind)
 	}
@@ -168,7 +172,7 @@ func (s *server) forward(current *session, r request) (*response, error) {
 	if r.Forwarded || !ok || id == current.id {
 		return nil, errNotLeader
 	}
-	ctx, cancel := context.WithTimeout(current.ctx, 2*rpcTimeout)
+	ctx, cancel := context.WithTimeout(current.ctx, 2*s.v.pace().request())
 	var watch sync.WaitGroup
 	defer watch.Wait()
 	defer cancel()

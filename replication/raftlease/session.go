@@ -4,28 +4,12 @@ import (
 	"context"
 	"errors"
 	"net"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	"github.com/warmlog/warmlog/internal/base/wake"
-)
-
-const (
-	// heartbeatTimeout is the silence after which a voter stops following its leader. It notices that within three
-	// times as long, so that the voters have a new leader well before a term of the default TTL ends.
-	heartbeatTimeout = 500 * time.Millisecond
-	// electionTimeout is the least duration of an election, which needs several syncs at each voter.
-	electionTimeout = time.Second
-
-	// tick is the interval in which a voter looks at its term, its members and its group.
-	tick = 100 * time.Millisecond
-	// graceTicks is how often the leader must see a term near its end without a renewal, before it ends it. After an
-	// election among the voters, or a pause of the process, the holder thus has time to get its renewal through.
-	graceTicks = 7
 )
 
 // session runs Raft for one ID in one group.
@@ -33,6 +17,7 @@ type session struct {
 	v     *voter
 	id    voterID
 	group group
+	pace  pace // of Raft
 
 	ctx      context.Context
 	cancel   context.CancelFunc
@@ -42,6 +27,7 @@ type session struct {
 	started  chan struct{} // closed when raft is set
 
 	settledTerm atomic.Uint64 // the last term in which this leader has applied all entries of earlier ones
+	stranded    time.Time     // since when it needs to begin again; guarded by voter.switching
 	changing    wake.Mutex    // held during a change of the members
 
 	verifying wake.Mutex
@@ -57,7 +43,7 @@ var errNotLeader = errors.New("the voters have no leader at the moment")
 
 func startSession(v *voter) (_ *session, err error) {
 	content := v.storage.get()
-	s := &session{v: v, id: content.ID, group: content.Group}
+	s := &session{v: v, id: content.ID, group: content.Group, pace: v.pace()}
 	s.accepted, s.started = make(chan net.Conn), make(chan struct{})
 	s.ctx, s.cancel = context.WithCancel(v.ctx)
 	store := raftStore{get: v.storage.get, update: func(change func(*saved)) error {
@@ -68,19 +54,21 @@ func startSession(v *voter) (_ *session, err error) {
 	}}
 	s.machine.arrival, s.machine.changed = store.arrival, v.changed.Changed
 	config := raft.DefaultConfig()
-	config.LocalID, config.Logger = raft.ServerID(s.id), hclog.NewNullLogger()
-	config.HeartbeatTimeout, config.LeaderLeaseTimeout = heartbeatTimeout, heartbeatTimeout
-	config.ElectionTimeout = electionTimeout
+	config.LocalID, config.Logger = raft.ServerID(s.id), newWarnings(s)
+	config.HeartbeatTimeout, config.LeaderLeaseTimeout = s.pace.heartbeat(), s.pace.heartbeat()
+	config.ElectionTimeout = s.pace.election()
 	config.CommitTimeout = 250 * time.Millisecond // only the leader needs to know at once what is committed
 	config.SnapshotInterval, config.SnapshotThreshold, config.TrailingLogs = time.Second, 24, 8
 	config.ShutdownOnRemove = false
-	transport := newTransport(s)
+	transport := newTransport(s, config.Logger)
 	if s.raft, err = raft.NewRaft(config, &s.machine, store, store, store, transport); err != nil {
 		s.cancel()
 		return nil, errors.Join(err, transport.Close())
 	}
 	close(s.started)
+	s.calls.Go(transport.receive)
 	s.calls.Go(s.expireTerms)
+	s.calls.Go(s.seekLead)
 	s.calls.Go(s.tendMembers)
 	return s, nil
 }
@@ -114,7 +102,7 @@ func (s *session) asLeader(call func() error) error {
 		return errNotLeader
 	}
 	if s.settledTerm.Load() != term {
-		if err := s.raft.Barrier(stallAfter).Error(); err != nil {
+		if err := s.raft.Barrier(s.v.pace().stall()).Error(); err != nil {
 			return err
 		}
 		s.settledTerm.Store(term)
@@ -165,7 +153,7 @@ func (s *session) submit(c *command) (result outcome, _ error) {
 		return result, refusal(err.Error())
 	}
 	err = s.asLeader(func() error {
-		future := s.raft.Apply(data, stallAfter)
+		future := s.raft.Apply(data, s.v.pace().stall())
 		if err := future.Error(); err != nil {
 			return err
 		}
@@ -178,36 +166,17 @@ func (s *session) submit(c *command) (result outcome, _ error) {
 // expireTerms ends each term that is not renewed, while this voter leads.
 func (s *session) expireTerms() {
 	var watched *holder
-	for ticks := 0; s.ctx.Err() == nil; wake.Pause(s.ctx, tick) {
+	for waited := time.Duration(0); s.ctx.Err() == nil; wake.Pause(s.ctx, tick) {
 		state, expiry := s.machine.get()
-		left := time.Until(expiry)
+		left, grace := time.Until(expiry), s.v.pace().grace()
 		isSettled := s.leads() && s.settledTerm.Load() == s.raft.CurrentTerm()
-		if !isSettled || state.Holder == nil || state.Holder != watched || left > graceTicks*tick {
-			watched, ticks = state.Holder, 0
+		if !isSettled || state.Holder == nil || state.Holder != watched || left > grace {
+			watched, waited = state.Holder, 0
 			continue
 		}
-		if ticks++; ticks >= graceTicks && left <= 0 {
+		if waited += tick; waited >= grace && left <= 0 { // a pause of this process counts as one tick
 			// A renewal that gets into the log before makes the command void. A failure is tried again.
 			_, _ = s.submit(&command{Op: opExpire, Key: watched.Key, Renewals: watched.Renewals})
 		}
-	}
-}
-
-// resign passes the lead of the voters on, so that they need no timeout and no election when this one stops.
-func (s *session) resign() {
-	seen, members := s.v.book.look().of(s.group), s.members()
-	i := slices.IndexFunc(seen, func(other sighting) bool {
-		return other.card.ID != s.id && members.get(other.card.ID).Votes
-	})
-	if i < 0 {
-		return
-	}
-	next := seen[i].card.ID
-	err := s.asLeader(func() error {
-		return s.raft.LeadershipTransferToServer(raft.ServerID(next), raft.ServerAddress(next)).Error()
-	})
-	// The successor may need the vote of this voter.
-	for end := time.Now().Add(heartbeatTimeout); err == nil && s.leader() == "" && time.Now().Before(end); {
-		time.Sleep(5 * time.Millisecond)
 	}
 }

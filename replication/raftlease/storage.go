@@ -29,34 +29,6 @@ type saved struct {
 	raftState
 }
 
-// former is what is left of a state that the voter has given up.
-type former struct {
-	ID    voterID    `json:"id"`
-	Group group      `json:"group"`
-	State leaseState `json:"state"`
-}
-
-// recall returns the newest state of the lease that the voter has had. It need not be committed.
-func (s *saved) recall() (group, leaseState) {
-	if s.Group.isZero() {
-		return s.Former.Group, s.Former.State
-	}
-	return s.Group, s.replay()
-}
-
-// renounce makes the voter a new one.
-func (s *saved) renounce() {
-	past := s.Former
-	if !s.Group.isZero() {
-		past.ID = s.ID
-		past.Group, past.State = s.recall()
-	}
-	*s = saved{ID: voterID(randomName()), Cluster: s.Cluster, Witness: s.Witness, Former: past}
-}
-
-// stallAfter is the duration of a write from which on the disk counts as failed.
-const stallAfter = 1500 * time.Millisecond
-
 var errState = message.NewKind("bad-voter", "the state of the voter cannot be read")
 
 // storage owns the directory of a voter. It is laid out like a store, so that it can have the lock and the witness of
@@ -67,11 +39,26 @@ var errState = message.NewKind("bad-voter", "the state of the voter cannot be re
 type storage struct {
 	paths layout.Store
 	lock  *layout.Lock
+	pace  func() pace
 
-	writing wake.Mutex
-	file    *layout.Mirrored[saved] // guarded by writing
-	content atomic.Pointer[saved]   // as it is on disk
-	pending atomic.Pointer[write]   // nil: no write is running
+	writing  wake.Mutex
+	file     stateFile             // guarded by writing
+	content  atomic.Pointer[saved] // as it is on disk
+	replayed atomic.Pointer[replayed]
+	pending  atomic.Pointer[write] // nil: no write is running
+}
+
+// stateFile is a [layout.Mirrored], which tests make slow.
+type stateFile interface {
+	Read() (*saved, error)
+	Write(*saved) error
+	Close() error
+}
+
+// replayed saves a voter from decoding its log at each tick.
+type replayed struct {
+	of    *saved
+	state leaseState
 }
 
 type write struct {
@@ -139,6 +126,17 @@ func (s *storage) seal(content saved) error {
 
 func (s *storage) get() *saved { return s.content.Load() }
 
+// lease returns the newest state of the lease that the voter has had.
+func (s *storage) lease() leaseState {
+	content, last := s.get(), s.replayed.Load()
+	if last == nil || last.of != content {
+		last = &replayed{of: content}
+		_, last.state = content.recall()
+		s.replayed.Store(last)
+	}
+	return last.state
+}
+
 // update changes the content. Raft panics after some failed writes, so update repeats the write until it succeeds or
 // ctx ends. The other voters go on without this one: see stall.
 func (s *storage) update(ctx context.Context, change func(*saved)) error {
@@ -161,7 +159,7 @@ func (s *storage) update(ctx context.Context, change func(*saved)) error {
 // elect one that can write.
 func (s *storage) stall() error {
 	switch w := s.pending.Load(); {
-	case w == nil || time.Since(w.began) < stallAfter:
+	case w == nil || time.Since(w.began) < s.pace().stall():
 		return nil
 	case w.err != nil:
 		return fmt.Errorf("the voter cannot write its state: %w", w.err)

@@ -31,7 +31,7 @@ func TestTermEndsOnTimeIfTheLeaderOfTheVotersDiesWithItsHolder(t *testing.T) {
 					others := r.except(master)
 					hasLeader := func() bool { return slices.ContainsFunc(others, (*host).leads) }
 					waitfor.Equal(t, "a new leader", true, hasLeader)
-					limit := max(defaultTTL, time.Since(renewed)+graceTicks*tick) + 4*tick // split votes take long
+					limit := max(defaultTTL, time.Since(renewed)+paceOf(defaultTTL).grace()) + 4*tick // split votes take long
 					others[0].awaitVacancy()
 					if took := time.Since(renewed); time.Now().Before(term.Until) || took > limit {
 						t.Errorf("the term has ended %v after its renewal", took)
@@ -92,7 +92,7 @@ func TestTermOutlastsTheFailureOfAnyOneVoter(t *testing.T) {
 				k := master.keep(master.lead("a", "b"))
 				time.Sleep(1500 * time.Millisecond)
 				fault(r, master, leader)
-				time.Sleep(2 * rpcTimeout)
+				time.Sleep(2 * paceOf(defaultTTL).request())
 				k.wantKept(t)
 				master.wantSet(1, "a", "b")
 			})

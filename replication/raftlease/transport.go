@@ -14,24 +14,35 @@ import (
 	"github.com/warmlog/warmlog/internal/base/wake"
 )
 
-const (
-	// rpcTimeout limits a request of Raft. The voter that gets it may have to sync several times.
-	rpcTimeout = 5 * time.Second
-	// resendPause is the time after a request of the leader that has not arrived.
-	resendPause = 50 * time.Millisecond
-)
+// resendPause is the time after a request of the leader that has not arrived.
+const resendPause = 50 * time.Millisecond
 
 // transport is the raft.Transport of a session.
 type transport struct {
 	*raft.NetworkTransport
-	s *session
+	s     *session
+	inbox inbox
 }
 
-func newTransport(s *session) *transport {
-	return &transport{s: s, NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: streams{s}, Logger: hclog.NewNullLogger(), Timeout: rpcTimeout, MaxPool: 3,
-		MaxRPCsInFlight: 1, // a pipeline would bypass deliver
-	})}
+func newTransport(s *session, logger hclog.Logger) *transport {
+	network := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+		Stream: streams{s}, Logger: logger, MaxPool: 3,
+		Timeout:         paceOf(defaultTTL).request(), // of a dial; see stream.SetDeadline for that of a request
+		MaxRPCsInFlight: 1,                            // a pipeline would bypass deliver
+	})
+	return &transport{NetworkTransport: network, s: s, inbox: newInbox(s)}
+}
+
+// Consumer implements raft.Transport.
+func (t *transport) Consumer() <-chan raft.RPC { return t.inbox.toRaft }
+
+// SetHeartbeatHandler implements raft.Transport. It ignores the handler, which is not safe: see inbox.
+func (t *transport) SetHeartbeatHandler(func(raft.RPC)) {}
+
+// receive passes the requests of other voters to Raft, until the session ends.
+func (t *transport) receive() {
+	t.NetworkTransport.SetHeartbeatHandler(t.inbox.heartbeat)
+	t.inbox.run(t.NetworkTransport.Consumer())
 }
 
 // deliver repeats a request of the leader until it has arrived, or until it is obsolete. Raft itself would wait longer
@@ -125,6 +136,7 @@ func (id voterID) String() string { return string(id) }
 // stream is a connection of Raft, which carries no byte once its session has ended.
 type stream struct {
 	net.Conn
+	v     *voter
 	ctx   context.Context
 	close context.CancelFunc
 }
@@ -132,7 +144,12 @@ type stream struct {
 func (s *session) bind(conn net.Conn) *stream {
 	ctx, cancel := context.WithCancel(s.ctx)
 	context.AfterFunc(ctx, func() { hangUp(conn) })
-	return &stream{conn, ctx, cancel}
+	return &stream{conn, s.v, ctx, cancel}
+}
+
+// SetDeadline is called by Raft before each request. Its own limit is fixed, and ours follows the TTL.
+func (s *stream) SetDeadline(time.Time) error {
+	return s.Conn.SetDeadline(time.Now().Add(s.v.pace().request()))
 }
 
 func (s *stream) Write(b []byte) (int, error) {

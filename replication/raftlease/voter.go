@@ -22,8 +22,13 @@ type voter struct {
 	storage *storage
 	server  server
 	began   time.Time
+	home    string // the address at which its state has run before this start
 
 	node atomic.Pointer[string] // see card.Node; nil: no node uses the lease
+	key  atomic.Int64           // of the last term that this process has renewed
+	ttl  atomic.Int64           // the longest one in use, as a time.Duration: see findTTL
+
+	recoveries atomic.Int64 // the running requests of the kind kindRecover, which take the place of healing
 
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -32,6 +37,7 @@ type voter struct {
 
 	switching wake.Mutex              // held while the ID or the group is compared and changed
 	session   atomic.Pointer[session] // nil: it has no group
+	plan      plan                    // guarded by switching
 
 	mu      sync.Mutex
 	members map[voterID]memory    // it is replaced, and saved with the next write; guarded by mu
@@ -43,7 +49,8 @@ func openVoter(o *Options, b *book) (_ *voter, err error) {
 	if v.storage, err = openStorage(o); err != nil {
 		return nil, err
 	}
-	v.members = v.storage.get().Members
+	v.members, v.storage.pace = v.storage.get().Members, v.pace
+	v.home = v.members[v.storage.get().ID].Address
 	if v.server.listener, err = network.Of(o).Listen(o.Listen); err != nil {
 		return nil, errors.Join(err, v.storage.close(v.members))
 	}
@@ -106,29 +113,37 @@ func (v *voter) reconcile() error {
 	}
 	seen := v.book.look()
 	content := v.storage.get() // after the cards: see isContradictedBy
+	v.findTTL(seen)
 	for _, other := range seen.running() {
 		c := other.card
 		switch {
 		case c.ID == content.ID:
 		case content.isContradictedBy(c):
 			v.o.Logger.Warn("the disk of the voter was rolled back: it begins as a new one", "witness", other.address)
-			return v.replace((*saved).renounce)
+			return v.replace(func(s *saved) {
+				s.renounce()
+				s.Former.Address = cmp.Or(v.home, s.Former.Address) // the clone of a volume may have saved its own
+			})
 		case c.Members.has(content.ID) && content.mayJoin(c.Group):
 			v.o.Logger.Info("the voter joins its group", "voter", content.ID, "generation", c.Group.Generation)
 			return v.replace(func(s *saved) { s.enter(c.Group, snapshot{}) })
 		case c.Group.supersedes(content.Group) && len(c.Members) > 0:
-			v.o.Logger.Warn("the other voters have begun again without this one: it waits to be added")
-			return v.replace((*saved).renounce)
+			v.o.Logger.Warn("the other voters have begun again without this one: it gives up its state")
+			return v.replace(func(s *saved) {
+				s.renounce()
+				s.Former.past = c.past() // its own members must never begin again
+			})
 		}
 	}
 	switch s := v.session.Load(); {
 	case content.Group.isZero():
-		return v.foundFirst(seen)
-	case s == nil:
+		return cmp.Or(v.giveUpClaim(seen), v.foundIfAgreed(seen))
+	case s == nil || s.pace != v.pace() && !s.leads(): // Raft cannot change all its timeouts while it runs
+		v.stopSession()
 		return v.startSession()
 	default:
 		v.remember(s, seen)
-		return nil
+		return v.leaveIfStranded(s, seen)
 	}
 }
 
@@ -234,10 +249,14 @@ func (v *voter) cardOf(s *session) *card {
 	content, seen := v.storage.get(), v.book.look()
 	own, _ := seen.find(content.ID)
 	c := &card{ID: content.ID, Address: own.address, Former: content.Former.ID, Group: content.Group}
-	if content.Group.isZero() {
-		c.Sees = seen.founders(content.ID)
+	if content.Group.isZero() && v.recoveries.Load() == 0 {
+		c.Sees, _ = seen.founders(content.ID)
 	}
-	c.Node = cmp.Or(v.node.Load(), new(""))
+	c.Home, c.Last = content.Former.Address, content.last()
+	if content.Snapshot.Index == 0 {
+		c.Past = content.Former.past
+	}
+	c.Node, c.TTL = cmp.Or(v.node.Load(), new("")), v.o.TTL
 	if s == nil || s.id != c.ID || s.group != c.Group {
 		return c
 	}

@@ -109,44 +109,6 @@ func (l *Lease) RemoveVoter(ctx context.Context, idOrAddress string) error {
 	})
 }
 
-// Recover begins again after a majority of the voters is lost for good. The members that answer, and the voters with
-// empty directories, become the whole group. It refuses if a majority answers. It first waits for a TTL, so that each
-// earlier term has ended.
-//
-// The new group has the newest holder and in-sync set that one of its voters remembers. The lost majority may have
-// removed a node from that set since. That node can then be elected without the last acknowledged messages, so start
-// all nodes that are left before the call.
-//
-// The lost voters must stay down, or be able to reach the new group. They then give up their state, and wait for
-// [Lease.AddVoter]. A majority of them that runs on its own would elect a second master.
-func (l *Lease) Recover(ctx context.Context) error {
-	v, err := l.survey(ctx)
-	if err != nil {
-		return err
-	}
-	founders, err := v.survivors()
-	if err != nil {
-		return err
-	}
-	call := func(k kind, limit time.Duration) (*response, error) {
-		ctx, cancel := l.within(ctx, limit)
-		defer cancel()
-		return l.book.call(ctx, founders[0].address, &request{Kind: k})
-	}
-	answer, err := call(kindRecall, pollTimeout)
-	if err == nil {
-		answer, err = call(kindRecover, changeTimeout+answer.State.TTL)
-	}
-	if err != nil {
-		return fmt.Errorf("%s: %w", founders[0].address, err)
-	}
-	return l.awaitChange(ctx, "the voters have begun again, but not all of them work yet", func(v view) bool {
-		group := v.of(answer.Group)
-		isMissing := func(m member) bool { return !group.answers(m.ID) }
-		return len(group) > 0 && group[0].card.leads() && !slices.ContainsFunc(v.members(), isMissing)
-	})
-}
-
 // awaitChange waits until the voters show a change that one of them has made.
 func (l *Lease) awaitChange(ctx context.Context, otherwise string, condition func(view) bool) error {
 	ctx, cancel := l.within(ctx, changeTimeout)

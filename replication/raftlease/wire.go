@@ -65,6 +65,7 @@ const (
 	kindCommand kind = "command"
 	kindAdd     kind = "add"    // the voter at Address
 	kindRemove  kind = "remove" // the voter To
+	kindLead    kind = "lead"   // pass the lead to the voter To; release 0.6 refuses it
 )
 
 type request struct {
@@ -76,6 +77,7 @@ type request struct {
 	Group     group    `json:"group,omitzero"`
 	Command   *command `json:"command,omitempty"`
 	Forwarded bool     `json:"forwarded,omitempty"`
+	Inherits  bool     `json:"inherits,omitempty"` // with kindRead: the client knows leaseState.Inherited
 }
 
 type response struct {

@@ -1,0 +1,74 @@
+package raftlease
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/warmlog/warmlog/internal/base/wake"
+)
+
+// A master drops a failed slave only after the voters have stored the smaller set. If the voter of that slave has led
+// them, they first need an election, and appends wait one or two seconds for it. So the voter of the master leads. When
+// the master fails instead, that election ends before its term does, and adds no pause.
+
+// seekLead asks for the lead of the voters while the node of this process is the master.
+func (s *session) seekLead() {
+	var asked time.Time // a voter with a slow disk loses the lead again, and must not disturb the others all the time
+	for ; s.ctx.Err() == nil; wake.Pause(s.ctx, tick) {
+		if !s.shouldLead() || time.Since(asked) < patience {
+			continue
+		}
+		if leader, ok := s.v.book.look().find(s.leader()); ok {
+			asked = time.Now()
+			ctx, cancel := context.WithTimeout(s.ctx, s.v.pace().request())
+			// After a refusal, as by release 0.6, the other voter goes on leading.
+			_, _ = s.v.book.call(ctx, leader.address, &request{Kind: kindLead, Group: s.group, To: s.id})
+			cancel()
+		}
+	}
+}
+
+func (s *session) shouldLead() bool {
+	state, _ := s.machine.get()
+	switch h := state.Holder; {
+	case h == nil || h.Key != s.v.key.Load() || s.leads():
+		return false
+	case h.Renewals == 0: // the take-over of the node still needs the voters
+		return false
+	case state.TTL < defaultTTL: // an election of the voters could outlast such a term
+		return false
+	}
+	return s.v.storage.stall() == nil && s.members().get(s.id).Votes
+}
+
+// passLead makes another member the leader of the voters.
+func (s *session) passLead(to voterID) error {
+	return s.asLeader(func() error {
+		if to == s.id {
+			return nil
+		}
+		if !s.members().get(to).Votes {
+			return refusef("the voter %.20q has no vote", to)
+		}
+		return s.raft.LeadershipTransferToServer(raft.ServerID(to), raft.ServerAddress(to)).Error()
+	})
+}
+
+// resign passes the lead of the voters on, so that they need no timeout and no election when this one stops.
+func (s *session) resign() {
+	seen, members := s.v.book.look().of(s.group), s.members()
+	i := slices.IndexFunc(seen, func(other sighting) bool {
+		return other.card.ID != s.id && members.get(other.card.ID).Votes
+	})
+	if i < 0 {
+		return
+	}
+	err := s.passLead(seen[i].card.ID)
+	// The successor may need the vote of this voter.
+	for end := time.Now().Add(s.pace.heartbeat()); err == nil && s.leader() == "" && time.Now().Before(end); {
+		time.Sleep(5 * time.Millisecond)
+	}
+}
