@@ -43,6 +43,8 @@ var drills = []drill{
 	{"absent-donor", drillAbsentDonor, func(r *run) bool { return r.limits.source != nil }},
 	{"no-etcd", drillNoEtcd, (*run).hasEtcd},
 	{"replaced-voter", drillReplacedVoter, func(r *run) bool { return r.hasVoters }},
+	{"restored-voters", drillRestoredVoters, func(r *run) bool { return r.hasVoters }},
+	{"restored-voters", drillRestoredVoters, func(r *run) bool { return r.hasVoters }},
 	{"lost-majority", drillLostMajority, func(r *run) bool { return r.hasVoters }},
 	{"long-full-disk", drillFullDisk, nil},
 	{"long-full-disk", drillFullDisk, func(r *run) bool { return r.hasFeature("trim-consumed") }},

@@ -6,10 +6,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
+	"testing/fstest"
 	"time"
 
 	"github.com/warmlog/warmlog/internal/node/network"
@@ -108,25 +110,45 @@ func (r *run) awaitVoters() {
 	r.await(r.running, goal{name: "voters", check: r.seesAllVoters})
 }
 
-// loseVoter removes the state of a voter, or replaces it by a copy. The others must put the new voter in its place.
+// loseVoter removes the state of a voter, or replaces it by a copy. The others must put the new voter in its place, or
+// begin again with it. Only one machine of a round loses all of it, because some voter must remember the in-sync set.
 func (m *machine) loseVoter() {
+	m.stop()
 	if m.damage() {
-		m.stop()
 		m.forgetVotes()
-		m.start()
+	} else {
+		m.restoreVoter(m.backUpVoter())
 	}
+	m.start()
 }
 
 func (m *machine) forgetVotes() {
-	m.r.note("the voter of %s loses its state", m.name)
-	m.free()
-	backup := filepath.Join(os.TempDir(), "voter-backup")
-	isRestored := m.r.plan.IntN(2) == 0 && os.CopyFS(backup, os.DirFS(m.voterDir())) == nil
-	check(os.RemoveAll(m.voterDir()))
-	if isRestored {
-		check(os.CopyFS(m.voterDir(), os.DirFS(backup)))
+	var backup fstest.MapFS
+	if m.r.plan.IntN(2) == 0 {
+		backup = m.backUpVoter()
 	}
-	check(os.RemoveAll(backup))
+	m.restoreVoter(backup)
+}
+
+// backUpVoter returns the files of a voter. No write is torn, because no other goroutine runs meanwhile.
+func (m *machine) backUpVoter() fstest.MapFS {
+	backup, dir := fstest.MapFS{}, os.DirFS(m.voterDir())
+	paths, err := fs.Glob(dir, "warmlog/*")
+	check(err)
+	for _, path := range paths {
+		if data, err := fs.ReadFile(dir, path); err == nil { // a start may just have replaced its witness
+			backup[path] = &fstest.MapFile{Data: data}
+		}
+	}
+	return backup
+}
+
+// restoreVoter replaces the files of a stopped voter.
+func (m *machine) restoreVoter(backup fstest.MapFS) {
+	m.r.note("the voter of %s loses its state, and gets %d files", m.name, len(backup))
+	m.free()
+	check(os.RemoveAll(m.voterDir()))
+	check(os.CopyFS(m.voterDir(), backup))
 	m.syncAll()
 }
 
@@ -140,6 +162,29 @@ func drillReplacedVoter(r *run, master, slave *machine) {
 		r.awaitHealth()
 		drillLostMaster(r, master, slave)
 	}
+}
+
+// drillRestoredVoters gives two or three voters backups, whose in-sync set has a slave that has since missed messages.
+// The group must become whole without a command, and lose nothing.
+func drillRestoredVoters(r *run, master, slave *machine) {
+	backups := map[*machine]fstest.MapFS{}
+	for _, m := range r.machines {
+		backups[m] = m.backUpVoter()
+	}
+	slave.kill()
+	time.Sleep(r.deadAfter + r.upTo(10*time.Second))
+	restored := pick(r.plan, r.machines, r.except(slave), r.except(master))
+	for _, m := range restored {
+		pick(r.plan, m.stop, m.kill)()
+	}
+	for _, m := range restored {
+		m.restoreVoter(backups[m])
+	}
+	for _, i := range r.plan.Perm(len(r.machines)) {
+		r.machines[i].start()
+		time.Sleep(r.upTo(5 * time.Second))
+	}
+	r.awaitCopies()
 }
 
 // drillLostMajority lets two voters lose their state. One command of the operator must be enough to go on.
