@@ -30,8 +30,9 @@ func (a *app) voters() *cobra.Command {
 		Long: `voters lists the voters of a broker group, and shows which of them answer. A master can be
 elected while more than half of the members answer. The list needs only one of them.
 
-One member leads the voters, which has nothing to do with the master: see warmlog cluster.
-A voter that is no member is new, was removed, or has lost its state.
+One member leads the voters. That is usually the voter of the master, but need not be: warmlog
+cluster shows the master. A voter that is no member is new, was removed, or has lost its
+state.
 
 The command needs the secret and the TLS of the brokers. The exit code is 0 if a voter
 answers. docs/replication.md#changing-the-voters shows how to add, replace and remove voters.
@@ -134,9 +135,10 @@ func (a *app) recoverVoters() *cobra.Command {
 		Short: "Begin again after the loss of most voters",
 		Long: `recover makes the voters that answer the only members, so that they can elect a master again.
 That includes new voters with empty directories. It is for a majority that is lost for good,
-and refuses while a majority answers. It takes as long as a lease lasts.
+and changes no member while a majority answers. It takes as long as a lease lasts.
 
-If the disks of the missing voters still exist, start those voters instead. Otherwise:
+You do not need it if you can start a voter at the address of each missing one, with its old
+disk, a copy or an empty directory. The voters then begin again by themselves. Otherwise:
 
   1. Make sure that the missing voters and their brokers are stopped. If they are only cut
      off, they keep a master of their own, whose messages are lost later.
@@ -234,7 +236,8 @@ func describeMajority(voters []raftlease.Voter) string {
 	}
 	switch {
 	case members == 0:
-		return "no voter that answers is a member: new voters form their group once all of --lease run"
+		return "no voter that answers is a member: new voters form their group once all of --lease run, " +
+			"and former members once each of their addresses answers"
 	case 2*answering <= members:
 		return fmt.Sprintf("no master can be elected, because only %d of %d members answer: start the others, "+
 			"or see 'warmlog voters recover --help' if they are lost", answering, members)

@@ -190,6 +190,27 @@ func TestGroupBeginsAgainAfterTheLossOfMostVoters(t *testing.T) {
 	g.wantMessages(g.awaitMaster(1))
 }
 
+func TestPairElectsAfterItsDirectoriesWereCopied(t *testing.T) {
+	long.Slow(t)
+	t.Parallel()
+	g := newVotingGroup(t, 1, 2, 0)
+	g.begin()
+	brokers := g.machines[:2]
+	for _, m := range brokers {
+		m.stop()
+	}
+	for _, m := range brokers {
+		larger := t.TempDir()
+		storetest.Must(t, os.CopyFS(larger, os.DirFS(m.dir)))
+		m.dir = larger
+		g.start(m)
+	}
+	g.awaitMembers(g.machines...)
+	g.wantMessages(brokers...)
+	g.awaitMaster(2).kill() // the next election needs no answer of this one
+	g.wantMessages(g.awaitMaster(1))
+}
+
 func TestGroupThatHasLostAllVotersIsPromotedByForce(t *testing.T) {
 	long.Slow(t)
 	t.Parallel()

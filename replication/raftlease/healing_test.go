@@ -366,14 +366,15 @@ func TestRecoveryWorksAtEachStepOfHealing(t *testing.T) {
 	}
 }
 
-// contend lets each host compete for the lease, and fails the test if two terms overlap.
+// contend lets a host compete for the lease, and fails the test if two terms overlap.
 func (r *rig) contend(ctx context.Context, h *host, terms chan map[*host]time.Time) {
 	for ; ctx.Err() == nil; time.Sleep(tick) {
 		c, err := h.Watch(ctx, 0)
 		if err != nil || c.Leader != nil {
 			continue
 		}
-		term, err := h.Acquire(ctx, replication.Candidate{Member: named(h.address()), Revision: c.Revision, Replace: true})
+		candidate := replication.Candidate{Member: named(h.address()), Revision: c.Revision, Replace: true}
+		term, err := h.Acquire(ctx, candidate)
 		for err == nil {
 			all := <-terms
 			for other, until := range all {

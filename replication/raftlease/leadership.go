@@ -16,13 +16,16 @@ import (
 
 // seekLead asks for the lead of the voters while the node of this process is the master.
 func (s *session) seekLead() {
-	var asked time.Time // a voter with a slow disk loses the lead again, and must not disturb the others all the time
+	// A voter with a slow disk loses the lead again, and must not disturb the others all the time.
+	var asked time.Time
+	var askedFor int64 // the key of a term
 	for ; s.ctx.Err() == nil; wake.Pause(s.ctx, tick) {
-		if !s.shouldLead() || time.Since(asked) < patience {
+		key := s.v.key.Load()
+		if !s.shouldLead(key) || key == askedFor && time.Since(asked) < patience {
 			continue
 		}
 		if leader, ok := s.v.book.look().find(s.leader()); ok {
-			asked = time.Now()
+			asked, askedFor = time.Now(), key
 			ctx, cancel := context.WithTimeout(s.ctx, s.v.pace().request())
 			// After a refusal, as by release 0.6, the other voter goes on leading.
 			_, _ = s.v.book.call(ctx, leader.address, &request{Kind: kindLead, Group: s.group, To: s.id})
@@ -31,10 +34,10 @@ func (s *session) seekLead() {
 	}
 }
 
-func (s *session) shouldLead() bool {
+func (s *session) shouldLead(key int64) bool {
 	state, _ := s.machine.get()
 	switch h := state.Holder; {
-	case h == nil || h.Key != s.v.key.Load() || s.leads():
+	case h == nil || h.Key != key || s.leads():
 		return false
 	case h.Renewals == 0: // the take-over of the node still needs the voters
 		return false

@@ -28,7 +28,7 @@ type Options struct {
 	// voters, as a tool or a fourth node does.
 	Listen string
 	// Dir is the directory of that voter, such as "voter" in the directory of the store. It takes 256 KiB, and needs no
-	// more when the disk is full. Do not back it up: a voter does not trust a copy.
+	// more when the disk is full. It needs no backup: a voter does not trust a copy.
 	Dir string
 
 	// Cluster is the name of the group, as in [replication.Options]. Voters refuse those of another cluster. The

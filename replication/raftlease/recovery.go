@@ -43,8 +43,8 @@ func (v view) hasBegunAgain() bool {
 	return v.group().Generation > 1 && len(all) > 0 && !slices.ContainsFunc(all, isMissing)
 }
 
-// acceptInheritance lets the next election rely on an inherited set, as it does after a forced recovery. It takes a term
-// for a member of the set and releases it, because voters of all releases apply these two commands alike.
+// acceptInheritance lets the next election rely on an inherited set, as it does after a forced recovery. It takes a
+// term for a member of the set and releases it, because voters of all releases apply these two commands alike.
 func (l *Lease) acceptInheritance(ctx context.Context) error {
 	for {
 		state, err := l.read(ctx)

@@ -31,7 +31,8 @@ func TestTermEndsOnTimeIfTheLeaderOfTheVotersDiesWithItsHolder(t *testing.T) {
 					others := r.except(master)
 					hasLeader := func() bool { return slices.ContainsFunc(others, (*host).leads) }
 					waitfor.Equal(t, "a new leader", true, hasLeader)
-					limit := max(defaultTTL, time.Since(renewed)+paceOf(defaultTTL).grace()) + 4*tick // split votes take long
+					grace := paceOf(defaultTTL).grace()
+					limit := max(defaultTTL, time.Since(renewed)+grace) + 4*tick // split votes take long
 					others[0].awaitVacancy()
 					if took := time.Since(renewed); time.Now().Before(term.Until) || took > limit {
 						t.Errorf("the term has ended %v after its renewal", took)

@@ -79,7 +79,7 @@ func TestOperatorCanRaiseTheTTLOfVotersThatElectNoLeader(t *testing.T) {
 
 func TestVoterOfTheMasterLeads(t *testing.T) {
 	withGroup(t, 3, func(t *testing.T, r *rig) {
-		for _, name := range []string{"a", "b"} {
+		for _, name := range []string{"a", "b", "c"} {
 			master := r.except(r.leader())[0]
 			k := master.keep(master.lead(name))
 			waitfor.Equal(t, "the voter of the master leads", true, master.leads)

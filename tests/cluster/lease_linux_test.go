@@ -91,8 +91,8 @@ func (c *cluster) survives(all ...disruption) {
 func TestAnotherNodeLeads(t *testing.T) {
 	each(t, allSetups, func(t *testing.T, s setup) {
 		c := s.start(t)
-		c.survives(c.down(c.masterOnly().process))
-		c.survives(c.paused(c.masterOnly().process))
+		c.survives(c.down(c.settledMaster().process))
+		c.survives(c.paused(c.settledMaster().process))
 		c.finish()
 	})
 }
@@ -124,7 +124,7 @@ func TestIsolatedLeaderStops(t *testing.T) {
 		if c.etcd != nil {
 			alone = append(alone, c.apart(leader.host, c.etcd.host))
 		} else {
-			leader = c.bothLeaders()
+			leader = c.settledMaster()
 		}
 		for _, n := range c.machines() {
 			if n != leader {

@@ -17,32 +17,25 @@ func (c *cluster) follower() *node {
 
 // An outage is a fault, and the process that it hits.
 type outage struct {
-	name        string
-	fault       func(*cluster, *process) disruption
-	victim      func(*cluster) *node
-	needsVoters bool
+	name   string
+	fault  func(*cluster, *process) disruption
+	victim func(*cluster) *node
 }
 
 var outages = []outage{
-	{"master stopped", (*cluster).stopped, (*cluster).masterOnly, false},
-	{"master killed", (*cluster).down, (*cluster).masterOnly, false},
-	{"master hung", (*cluster).paused, (*cluster).masterOnly, false},
-	{"both leaders stopped", (*cluster).stopped, (*cluster).bothLeaders, true},
-	{"both leaders killed", (*cluster).down, (*cluster).bothLeaders, true},
-	{"both leaders hung", (*cluster).paused, (*cluster).bothLeaders, true},
-	{"slave stopped", (*cluster).stopped, (*cluster).follower, false},
-	{"slave hung", (*cluster).paused, (*cluster).follower, false},
+	{"master stopped", (*cluster).stopped, (*cluster).settledMaster},
+	{"master killed", (*cluster).down, (*cluster).settledMaster},
+	{"master hung", (*cluster).paused, (*cluster).settledMaster},
+	{"slave stopped", (*cluster).stopped, (*cluster).follower},
+	{"slave killed", (*cluster).down, (*cluster).follower},
+	{"slave hung", (*cluster).paused, (*cluster).follower},
 }
 
-// BenchmarkOutage reports the longest time without an acknowledged message, with default timeouts. "both leaders" is a
-// master whose voter is the voters' leader. The producers try all brokers at once, so the time that a client needs to
-// find the new master is not included.
+// BenchmarkOutage reports the longest time without an acknowledged message, with default timeouts. The producers try
+// all brokers at once, so the time that a client needs to find the new master is not included.
 func BenchmarkOutage(b *testing.B) {
 	for _, s := range allSetups {
 		for _, o := range outages {
-			if o.needsVoters && s.name == threeWithEtcd.name {
-				continue
-			}
 			b.Run(s.name+"/"+o.name, func(b *testing.B) {
 				c := s.startNodes(b)
 				c.measurePauses(b, func() disruption { return o.fault(c, o.victim(c).process) })

@@ -70,48 +70,30 @@ func (c *cluster) allVote() *node {
 	})
 }
 
-// arrangeLeaders lets the voters elect until their leader suits, and returns it and the master of a settled cluster.
-// No command chooses the voters' leader, but each election has a random winner.
-func (c *cluster) arrangeLeaders(suits func(leader, master *node) bool) (leader, master *node) {
+// settledMaster returns the master of a settled cluster. If it has a voter, that leads the voters.
+func (c *cluster) settledMaster() *node {
 	c.t.Helper()
-	const elections = 40 // each has an even chance
-	for range elections {
-		c.settle()
-		leader, master = c.allVote(), c.leads()
-		if suits(leader, master) {
-			return leader, master
-		}
-		d := c.muted(leader)
-		c.begin(d)
-		c.awaitVoters("another leader of the voters", func(_ []raftlease.Voter, n *node) bool { return n != leader })
-		c.end(d)
-	}
-	c.t.Fatalf("after %d elections %s leads the voters, and %s is the master", elections, leader.name, master.name)
-	return nil, nil
-}
-
-// bothLeaders returns the master, once its voter is the voters' leader.
-func (c *cluster) bothLeaders() *node {
-	c.t.Helper()
-	_, master := c.arrangeLeaders(func(leader, master *node) bool { return leader == master })
-	return master
-}
-
-// separateLeaders returns the voters' leader and the master, once they are on different hosts.
-func (c *cluster) separateLeaders() (leader, master *node) {
-	c.t.Helper()
-	return c.arrangeLeaders(func(leader, master *node) bool { return leader != master })
-}
-
-// masterOnly returns the master of a settled cluster with any lease, once it is not the voters' leader.
-func (c *cluster) masterOnly() *node {
-	c.t.Helper()
+	c.settle()
 	if c.voters == nil {
-		c.settle()
 		return c.leads()
 	}
-	_, master := c.separateLeaders()
-	return master
+	c.allVote()
+	return c.awaitVoters("the voter of the master leads", func(_ []raftlease.Voter, n *node) bool {
+		return n == c.leads()
+	})
+}
+
+// separateLeader returns a leader of the voters that is not the master. The voter of the master takes the lead again
+// half a minute after it has last done so.
+func (c *cluster) separateLeader() (leader *node) {
+	c.t.Helper()
+	for master := c.settledMaster(); leader == nil || leader == master; leader, master = c.allVote(), c.leads() {
+		d := c.muted(master)
+		c.begin(d)
+		c.awaitVoters("another leader of the voters", func(_ []raftlease.Voter, n *node) bool { return n != master })
+		c.end(d)
+	}
+	return leader
 }
 
 // bystander returns a voter that is not the master: the arbiter if there is one.
@@ -126,9 +108,9 @@ func (c *cluster) bystander() *node {
 func TestVotersLeaderFailsWithTheMaster(t *testing.T) {
 	each(t, voterSetups, func(t *testing.T, s setup) {
 		c := s.start(t)
-		c.survives(c.down(c.bothLeaders().process))
-		c.survives(c.paused(c.bothLeaders().process))
-		c.survives(c.stopped(c.bothLeaders().process))
+		c.survives(c.down(c.settledMaster().process))
+		c.survives(c.paused(c.settledMaster().process))
+		c.survives(c.stopped(c.settledMaster().process))
 		c.finish()
 	})
 }
@@ -164,8 +146,7 @@ func TestSendsContinueWhileTheDiskOfTheVotersLeaderHangs(t *testing.T) {
 	each(t, voterSetups, func(t *testing.T, s setup) {
 		s.fullOnly(t, pairWithArbiter)
 		c := s.start(t)
-		leader, _ := c.separateLeaders()
-		d := c.frozen(leader)
+		d := c.frozen(c.separateLeader())
 		c.begin(d)
 		func() {
 			defer c.end(d) // no process on a frozen disk can be killed
