@@ -108,6 +108,8 @@ type card struct {
 	Node *string       `json:"node,omitempty"`
 	TTL  time.Duration `json:"ttl,omitempty"` // of its options
 	Last progress      `json:"last,omitzero"` // the last entry of its log
+	// Misses are the members to which it cannot connect.
+	Misses []voterID `json:"misses,omitempty"`
 	// Home is the address of the state that it has given up. Past are the members that it had then, while it has no
 	// newer ones.
 	Home string `json:"home,omitempty"`
@@ -128,7 +130,8 @@ func (c *card) isValid() bool {
 		!isInvalid(member{ID: c.ID, memory: memory{Address: c.Address}})
 }
 
-// digest differs between two cards if the others should know of the change at once.
+// digest differs between two cards if the others should know of the change at once. Both ends compute it, so it can
+// have only the fields of release 0.6.
 func (c *card) digest() uint64 {
 	hash := xxhash.New()
 	fmt.Fprintln(hash, c.ID, c.Address, c.Sees, c.Group, c.Leader, c.Revision)

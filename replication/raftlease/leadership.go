@@ -44,7 +44,34 @@ func (s *session) shouldLead(key int64) bool {
 	case state.TTL < defaultTTL: // an election of the voters could outlast such a term
 		return false
 	}
-	return s.v.storage.stall() == nil && s.members().get(s.id).Votes
+	all := s.members()
+	return s.v.storage.stall() == nil && all.get(s.id).Votes && s.v.book.look().isReached(s.id, all)
+}
+
+// isReached reports whether a majority of the members can connect to one of them.
+func (v view) isReached(id voterID, all members) bool {
+	return all.hasMajority(func(from voterID) bool {
+		other, answers := v.find(from)
+		return from == id || answers && !slices.Contains(other.card.Misses, id)
+	})
+}
+
+// leaveUnreachedLead passes the lead on while the others cannot connect to this leader, as after a new firewall rule.
+// Raft needs only the connections of the leader, so it would keep it. But no other node could use the lease then.
+func (s *session) leaveUnreachedLead() {
+	for ; s.ctx.Err() == nil; wake.Pause(s.ctx, pollHold) {
+		if !s.leads() {
+			continue
+		}
+		seen, all := s.v.book.look(), s.members()
+		i := slices.IndexFunc(all, func(m member) bool {
+			return m.ID != s.id && m.Votes && seen.answers(m.ID) && seen.isReached(m.ID, all)
+		})
+		if i >= 0 && !seen.isReached(s.id, all) {
+			s.v.o.Logger.Warn("too few voters can connect to this one: another one leads them", "voter", all[i].ID)
+			_ = s.passLead(all[i].ID) // a failure is tried again
+		}
+	}
 }
 
 // passLead makes another member the leader of the voters.

@@ -69,6 +69,7 @@ func startSession(v *voter) (_ *session, err error) {
 	s.calls.Go(transport.receive)
 	s.calls.Go(s.expireTerms)
 	s.calls.Go(s.seekLead)
+	s.calls.Go(s.leaveUnreachedLead)
 	s.calls.Go(s.tendMembers)
 	return s, nil
 }

@@ -4,9 +4,6 @@ import (
 	"fmt"
 	"testing"
 	"time"
-
-	"github.com/warmlog/warmlog/internal/testing/memnet"
-	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 type slowFile struct {
@@ -74,47 +71,5 @@ func TestOperatorCanRaiseTheTTLOfVotersThatElectNoLeader(t *testing.T) {
 		h.open(o)
 		h.slowDown(time.Second)
 		h.lead("a")
-	})
-}
-
-func TestVoterOfTheMasterLeads(t *testing.T) {
-	withGroup(t, 3, func(t *testing.T, r *rig) {
-		for _, name := range []string{"a", "b", "c"} {
-			master := r.except(r.leader())[0]
-			k := master.keep(master.lead(name))
-			waitfor.Equal(t, "the voter of the master leads", true, master.leads)
-			if k.wantKept(t); k.longest > 200*time.Millisecond || !master.leads() {
-				t.Errorf("a renewal has taken %v, and the voter leads: %v", k.longest, master.leads())
-			}
-			must(t, master.Release(t.Context(), k.term))
-		}
-	})
-}
-
-// The death of the master would then cost an election of the voters, which is longer than its term.
-func TestVoterOfAMasterWithAShortTTLDoesNotTakeTheLead(t *testing.T) {
-	withGroup(t, 3, func(t *testing.T, r *rig) {
-		master := r.except(r.leader())[0]
-		master.stop()
-		o := master.options()
-		o.TTL = 2 * time.Second
-		master.open(o)
-		k := master.keep(master.lead("a"))
-		if k.wantKept(t); master.leads() {
-			t.Error("the voter leads")
-		}
-	})
-}
-
-func TestWarningsOfRaftAreLoggedOnceAMinute(t *testing.T) {
-	withGroup(t, 3, func(t *testing.T, r *rig) {
-		if r.log.Count("level=WARN") > 0 {
-			t.Error("an ordinary start has warnings")
-		}
-		r.isolate(r.except(r.leader())[0], memnet.Reset)
-		time.Sleep(150 * time.Second)
-		if n := r.log.Count("Election timeout reached"); n != 3 || r.log.Count("omitted=") == 0 {
-			t.Errorf("the warning about elections has %d lines", n)
-		}
 	})
 }

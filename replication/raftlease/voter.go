@@ -267,6 +267,9 @@ func (v *voter) cardOf(s *session) *card {
 	memories := v.memories()
 	for i, m := range c.Members {
 		c.Members[i].memory = memories[m.ID]
+		if !seen.answers(m.ID) {
+			c.Misses = append(c.Misses, m.ID)
+		}
 	}
 	return c
 }

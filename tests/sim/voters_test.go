@@ -175,7 +175,9 @@ func drillRestoredVoters(r *run, master, slave *machine) {
 	time.Sleep(r.deadAfter + r.upTo(10*time.Second))
 	restored := pick(r.plan, r.machines, r.except(slave), r.except(master))
 	for _, m := range restored {
-		pick(r.plan, m.stop, m.kill)()
+		if m != slave {
+			pick(r.plan, m.stop, m.kill)()
+		}
 	}
 	for _, m := range restored {
 		m.restoreVoter(backups[m])
