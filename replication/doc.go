@@ -53,13 +53,19 @@
 //
 // How many answers are enough depends on the mode:
 //
-//   - With a lease, one member of the in-sync set must vouch.
+//   - With a lease, one member of the in-sync set must vouch, or all members must answer.
+//   - If that set is inherited (see [Cluster]), all nodes must also answer that any answering node remembers.
 //   - In static mode with Options.Acks N, at most N nodes may be silent or unable to vouch. The last master needs no
 //     answer when it restarts, if it vouches itself.
 //   - In static mode without Acks, a promotion needs an answer from the former master, or from all other nodes.
 //
 // A static master that starts with an empty, incomplete or restored log waits for all of Options.Replicas. The exact
 // rule is in internal/core/proof.go.
+//
+// An election can thus succeed although no log is certain to have all acknowledged messages. The new master then logs
+// an error, and sets [Status].Loss. That happens if no member of the in-sync set can vouch. With an inherited set, it
+// happens if more than Options.Acks of the known nodes cannot vouch, or one of them has a new disk. Unlike force, such
+// an election lets no node give up a confirmed message.
 //
 // A slave with a new disk or a backup has forgotten whether its master was replaced. So a static master with
 // Options.Acks admits it only while that many other slaves follow, or all other nodes answer. If those are lost for

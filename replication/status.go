@@ -29,7 +29,9 @@ type Status struct {
 	Visible int64 `json:"visible"`
 	// Incomplete is the physical offset up to which an interrupted copy of another log has to continue.
 	Incomplete int64 `json:"incomplete,omitempty"`
-	// Loss describes the messages that the forced promotion of this master may have lost.
+	// Loss describes the acknowledged messages that may have been lost when this node became the master. It is set
+	// after a forced promotion, and after an election in which no log was certain to be complete, as after a power cut
+	// of all nodes. It lasts until the node is restarted or replaced, or is elected again.
 	Loss string `json:"loss,omitempty"`
 	// Confirmed is the physical offset up to which at least Options.Acks slaves have the master's log.
 	Confirmed *int64 `json:"confirmed,omitempty"`

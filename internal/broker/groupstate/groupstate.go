@@ -29,7 +29,7 @@ type State struct {
 	// slaves are in sync, or 0.
 	Acks        int `json:"acks"`
 	RestoreAcks int `json:"restoreAcks,omitempty"`
-	// Loss describes the messages that the forced promotion of this master may have lost.
+	// Loss describes the messages that the forced promotion or the election of this master may have lost.
 	Loss string `json:"loss,omitempty"`
 
 	Master *Peer  `json:"master,omitempty"` // of a slave

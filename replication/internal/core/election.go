@@ -228,7 +228,7 @@ func (c *Core) forceElection(force bool) {
 // acquire asks the lease for the term of a take-over.
 func (c *Core) acquire() {
 	e, a := &c.election, c.attempt
-	if e.cluster.Inherited && !a.inherited && !a.forced { // it has changed during an earlier request
+	if e.cluster.Inherited != a.inherited && !a.forced { // it has changed during an earlier request
 		c.attempt = nil
 		return
 	}

@@ -46,12 +46,7 @@ func (c *Core) begin() {
 	// Within one epoch the highest number counts, so only a lower one needs another epoch.
 	continues := a.resumes && s.ownsLastEpoch() && c.seen.Whole == c.seen.End && next.Acks >= s.Policy.Acks &&
 		(compared || alone && c.evidence != Doubtful && !a.forced)
-	c.loss = ""
-	mayLose := a.obstacle != none || a.grant == byLease || n.silent > 0 && !n.hasMaster
-	if a.forced && a.grant != byConfiguration && mayLose {
-		c.loss = c.lossError().Error()
-		c.notice(slog.LevelError, "the promotion is forced", slog.String("error", c.loss))
-	}
+	c.reportLoss(&n)
 	c.lead = &leadership{since: c.now, supported: c.now, evidence: c.evidence}
 	if compared || a.forced {
 		c.lead.evidence = Current

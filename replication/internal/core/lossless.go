@@ -42,10 +42,9 @@ func (c *Core) hasAllShown(n *census) bool {
 	case a.forced && n.silent > 0:
 		return false
 	case a.grant == byLease && !a.replaces && !a.distrusts:
-		return slices.ContainsFunc(a.members, func(m Member) bool {
-			evidence, _ := c.evidenceOf(m)
-			return evidence != Doubtful
-		})
+		return c.hasWholeMember()
+	case a.grant == byLease && !a.forced && !c.hasComparedWholeLog(): // a doubtful node may have led later
+		return false
 	case n.master == Likely && n.silent > 0:
 		return n.hasMaster && c.state.Policy.Cached // else it has sent records before it has written them
 	}

@@ -13,7 +13,7 @@ type Status struct {
 	Waiting string
 	// InSync are the names of an elected leader and of the members that keep up, in ascending order.
 	InSync []string
-	Loss   string // what a forced promotion may have lost
+	Loss   string // what a forced promotion or an election may have lost: see loss.go
 	// Unelected is why the node has not become the leader while the lease is vacant, or nil.
 	Unelected error
 	// Lease is the epoch of the lease that the node has, or 0. Vacant is set while no other node is known to have it.
