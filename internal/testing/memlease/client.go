@@ -104,6 +104,7 @@ func (c *Client) Acquire(ctx context.Context, candidate replication.Candidate) (
 		}
 		s.data.leader, s.data.key, s.data.ttl = candidate.Member, term.Key, c.ttl
 		s.expiry = time.Now().Add(c.ttl)
+		s.data.inherited = s.data.inherited && !candidate.Replace
 		s.write(term.Epoch, inSync)
 		return nil
 	})
@@ -151,6 +152,7 @@ func (c *Client) SetInSync(ctx context.Context, t replication.Term, nodes []repl
 		case c.s.data.version != version:
 			return errors.New("another request changed the state")
 		}
+		c.s.data.inherited = false
 		c.s.write(t.Epoch, nodes)
 		return nil
 	})

@@ -24,12 +24,14 @@ type Data struct {
 	epoch   int64
 	inSync  []replication.Member // replaced, and never changed
 	version int64                // of epoch and inSync: each write has its own
+
+	inherited bool
 }
 
 func (d Data) equal(other Data) bool { return d.key == other.key && d.version == other.version }
 
 func (d Data) cluster() replication.Cluster {
-	c := replication.Cluster{Epoch: d.epoch, InSync: slices.Clone(d.inSync)}
+	c := replication.Cluster{Epoch: d.epoch, InSync: slices.Clone(d.inSync), Inherited: d.inherited}
 	if d.key != 0 {
 		c.Leader = &d.leader
 	}
@@ -81,6 +83,15 @@ func (s *Server) Restore(backup Data) {
 	defer s.mu.Unlock()
 	s.data, s.expiry = backup, time.Now().Add(backup.ttl)
 	s.notify()
+}
+
+// Inherit replaces the data of the server as voters do that begin again: see [replication.Cluster].Inherited. The
+// caller stops the server for a TTL first, so that the last term has ended.
+func (s *Server) Inherit(backup Data) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.data = Data{inherited: true}
+	s.write(backup.epoch, backup.inSync)
 }
 
 // Cluster returns the state of the cluster without a revision, also while the server is stopped.
