@@ -58,6 +58,9 @@ var faults = []fault{
 	{"remove", 4, (*node).remove},
 }
 
+// inheritance is a further fault of groups with a lease.
+var inheritance = fault{"inherit the lease", 5, func(n *node) { n.w.inheritLease() }}
+
 // strike is the first part of a history. Each history has its own mix of faults, so that rare combinations occur.
 func (w *world) strike() {
 	var mix []*fault
@@ -67,6 +70,9 @@ func (w *world) strike() {
 				mix = append(mix, &faults[i])
 			}
 		}
+	}
+	if w.elected && w.chance(3) {
+		mix = append(mix, slices.Repeat([]*fault{&inheritance}, inheritance.weight)...)
 	}
 	w.oracle.striking = true
 	ambushes := w.chance(2)

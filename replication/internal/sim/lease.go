@@ -15,12 +15,41 @@ type lease struct {
 	expiry          core.Time
 	inSync          []core.Member
 	unanswered      bool // the leader may not know the set
+	// hidden is the last set that a leader has stored, while inSync is an inherited one. Otherwise it is nil.
+	hidden []core.Member
+}
+
+// realSet returns the members that have all confirmed records.
+func (l *lease) realSet() []core.Member {
+	if l.hidden != nil {
+		return l.hidden
+	}
+	return l.inSync
+}
+
+// inheritLease lets the voters begin again with a state that they have had before. They first answer no request for
+// a TTL, so that the last term has ended.
+func (w *world) inheritLease() {
+	old := w.pastLeases[w.rand.IntN(len(w.pastLeases))]
+	w.leaseDown = true
+	for end := w.now + w.ttl; w.now < end && w.failure == nil; {
+		w.runFor(end - w.now)
+	}
+	w.leaseDown = false
+	if len(w.lease.inSync) > 0 { // else it was erased, and stays so
+		w.lease = lease{revision: w.lease.revision, epoch: old.epoch, inSync: old.inSync, hidden: w.lease.realSet()}
+		w.changeLease()
+	}
 }
 
 // changeLease tells the nodes about a change.
 func (w *world) changeLease() {
-	w.lease.revision++
-	w.logf(nil, "lease: epoch %d, leader %v, in sync %v", w.lease.epoch, w.lease.leader, w.lease.inSync)
+	l := &w.lease
+	l.revision++
+	w.logf(nil, "lease: epoch %d, leader %v, in sync %v, hidden %v", l.epoch, l.leader, l.inSync, l.hidden)
+	if len(l.inSync) > 0 {
+		w.pastLeases = append(w.pastLeases, *l)
+	}
 	for _, n := range w.nodes {
 		if p := n.process; p != nil && !p.paused {
 			p.watchLease()
@@ -41,10 +70,12 @@ func (p *process) leaseDelay() time.Duration { return p.w.delay(p.node, p.node) 
 // watchLease sends the process the state of the lease, if it does not have it.
 func (p *process) watchLease() {
 	w, l := p.w, &p.w.lease
-	if !w.elected || p.noLease || p.watching || p.revision == l.revision+1 {
+	if !w.elected || p.noLease || w.leaseDown || p.watching || p.revision == l.revision+1 {
 		return
 	}
-	c := core.Cluster{Revision: l.revision + 1, Epoch: l.epoch, Leader: l.leader, InSync: l.inSync}
+	c := core.Cluster{
+		Revision: l.revision + 1, Epoch: l.epoch, Leader: l.leader, InSync: l.inSync, Inherited: l.hidden != nil,
+	}
 	p.watching, p.revision = true, c.Revision
 	w.after(p.leaseDelay(), func() {
 		p.run(func() {
@@ -63,7 +94,7 @@ func (p *process) callLease(a core.Action) {
 		w.after(after, func() { p.run(func() { _ = p.step(e) }) })
 	}
 	w.after(p.leaseDelay(), func() {
-		if p.noLease {
+		if p.noLease || w.leaseDown {
 			deliver(deadAfter/2, resultOf(a, core.Lease{}, errTimeout))
 			return
 		}
@@ -106,10 +137,11 @@ func (w *world) serveLease(a core.Action) (core.Lease, error) {
 			return core.Lease{}, core.ErrLeaseLost
 		}
 		if len(a.Members) <= w.minAcks && len(a.Members) < len(l.inSync) && !w.oracle.cloned && !w.oracle.renamed &&
-			!l.unanswered {
+			!l.unanswered && l.hidden == nil {
 			w.fail(Eligible, "the set shrinks from %v to %v", l.inSync, a.Members)
 		}
-		l.inSync, l.unanswered = a.Members, false
+		w.reach(staleSet, l.hidden != nil && !slices.Equal(l.hidden, l.inSync))
+		l.inSync, l.unanswered, l.hidden = a.Members, false, nil
 		w.changeLease()
 		w.excuseLostByMembers()
 		w.checkMembers()
@@ -128,7 +160,7 @@ func (w *world) acquire(a core.Acquire) (core.Lease, error) {
 	case a.Revision != l.revision+1 || l.leader != nil && *l.leader != a.Member:
 		return core.Lease{}, core.ErrLeaseTaken
 	case a.Replace:
-		l.inSync = []core.Member{a.Member}
+		l.inSync, l.hidden = []core.Member{a.Member}, nil
 		w.oracle.forced, w.oracle.replaced = w.oracle.formed, true
 	case !slices.ContainsFunc(l.inSync, func(m core.Member) bool { return m.ID == a.Member.ID }):
 		return core.Lease{}, core.ErrNotInSync
@@ -147,7 +179,7 @@ func (w *world) extendLease() {
 
 // isMember reports whether a node is in the in-sync set with its current store.
 func (w *world) isMember(n *node) bool {
-	return slices.ContainsFunc(w.lease.inSync, func(m core.Member) bool {
+	return slices.ContainsFunc(w.lease.realSet(), func(m core.Member) bool {
 		isAlias := slices.ContainsFunc(n.state.Aliases, func(a core.Alias) bool { return a.Name == m.Name && a.Sure })
 		return m.ID == n.state.ID && (m.Name == n.name || isAlias)
 	})

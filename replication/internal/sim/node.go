@@ -129,6 +129,7 @@ func (n *node) start(force bool) {
 	}
 	w.logf(n, "starts with %d records, force %v, %+v: %+v", n.end(), force, n.options, n.state)
 	n.suspect = n.suspect || n.state.Incomplete > 0 || n.lacksEvidence(config.Machine)
+	w.oracle.doubted = w.oracle.doubted || n.suspect && w.oracle.formed
 	n.noteIdentity(config.Machine)
 	n.ranOn = config.Machine
 	n.limit = max(n.limit, n.visible)

@@ -26,6 +26,9 @@ const (
 	Restored Rule = "a temporary lowering ends"
 	// Reported: a node that removes records which it has acknowledged to producers reports them as lost.
 	Reported Rule = "a loss is reported"
+	// Admitted: a node that is elected without a record that was acknowledged reports a possible loss, unless an
+	// earlier one has. It reports none if all logs are beyond doubt.
+	Admitted Rule = "an election reports a possible loss"
 	// Fenced: once a term has begun, masters of earlier ones confirm no record that its log lacks.
 	Fenced Rule = "earlier masters are fenced"
 	// InSync: each member of the in-sync set has each confirmed record, unless a fault has taken it.
@@ -77,9 +80,10 @@ func (d *disk) offers(c *confirmation) bool { return d.has(c.at, c.id) && len(d.
 // nothing new until it has converged.
 type oracle struct {
 	confirmed []confirmation
-	isRead    map[int]bool  // by the ID of the record
-	losers    map[int]uint8 // the nodes that have lost a record which no reader had seen, by its ID
-	acks      int           // of the group: that of the last confirmed record, unless it was lowered since
+	answered  []confirmation // with a lease: the acknowledged records whose loss no election has reported
+	isRead    map[int]bool   // by the ID of the record
+	losers    map[int]uint8  // the nodes that have lost a record which no reader had seen, by its ID
+	acks      int            // of the group: that of the last confirmed record, unless it was lowered since
 	// latest is the latest term that has begun, and begun its log at that time.
 	latest core.Term
 	begun  disk
@@ -88,6 +92,7 @@ type oracle struct {
 	forced   bool // an operator has asked for force
 	replaced bool // that has replaced the in-sync set, and no epoch has begun since
 	demoted  bool // an operator has told a node which master to follow
+	doubted  bool // a node of the formed group has started with a log that may have lost records
 	cloned   bool // two nodes have had one identity
 	renamed  bool // a node has got another name
 	// estranged: a store cannot show which name it has had, because it may be a copy.
@@ -122,6 +127,9 @@ func (w *world) acknowledge(p *process, from, to int64) {
 	}
 	if slaves := bits.OnesCount8(holders) - 1; slaves < p.state.Policy.Acks {
 		w.fail(Acks, "%s confirms the record at %d with %d slaves", p.name, to-1, slaves)
+	}
+	if w.elected {
+		o.answered = append(o.answered, confirmation{at: to - 1, id: p.log[to-1].id, term: p.state.Term})
 	}
 	if !p.waitsForSlaves() || o.split {
 		return
@@ -206,6 +214,25 @@ func (w *world) checkReport(p *process, t core.Truncate) {
 		if isNamed && !w.oracle.isRead[r.id] && w.minAcks > 0 && len(p.state.Epochs) > 0 {
 			w.fail(Reported, "%s reports the record at %d, which was never acknowledged", p.name, at)
 		}
+	}
+}
+
+// checkAdmission fails if an elected node lacks an acknowledged record in silence, or raises a false alarm. The records
+// of a leader that was alone count, too, and so do those that are beyond the guarantee.
+func (w *world) checkAdmission(p *process) {
+	o, reports := &w.oracle, p.core.Status().Loss != ""
+	o.answered = slices.DeleteFunc(o.answered, func(c confirmation) bool {
+		// A later term may have begun while this node was paused. But its number may also be gone with its only node.
+		isLost := !p.has(c.at, c.id) && (reports || !c.term.After(p.state.Term))
+		w.reach(electionLoses, isLost && reports && !p.state.Epochs.Last().Forced)
+		// A snapshot that revives confirmed records after an earlier loss displaces the later ones.
+		if isLost && !reports && !o.rolled && !o.forced && !o.revived {
+			w.fail(Admitted, "%s lacks the record at %d in silence", p.name, c.at)
+		}
+		return isLost
+	})
+	if reports && !o.forced && !o.doubted && !o.renamed {
+		w.fail(Admitted, "%s reports a loss without a reason", p.name)
 	}
 }
 
@@ -319,7 +346,7 @@ func (w *world) excuseLostByHolders() {
 // excuseLostByMembers gives up the records that the whole in-sync set has lost.
 func (w *world) excuseLostByMembers() {
 	w.excuse(func(c confirmation) bool {
-		return !slices.ContainsFunc(w.lease.inSync, func(m core.Member) bool {
+		return !slices.ContainsFunc(w.lease.realSet(), func(m core.Member) bool {
 			n := w.bearers[m]
 			return c.losers&(1<<n.index) == 0 || n.offers(&c)
 		})
@@ -349,6 +376,7 @@ func (w *world) noteEpoch(p *process) {
 	}
 	w.checkComplete(p.node)
 	w.checkLossless(p)
+	w.checkAdmission(p)
 	w.checkAcks(p)
 	w.checkSuccession(p)
 	w.reach(lateLog, p.min > 0)

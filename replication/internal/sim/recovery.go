@@ -142,7 +142,17 @@ func (w *world) awaitElection(healthy []*node, resumed func() bool) (needsForce 
 		isHopeless := w.now > w.lease.expiry+3*deadAfter && !slices.ContainsFunc(healthy, isEligible)
 		return resumed() || isHopeless
 	})
-	return w.oracle.mayNeedForce() || !slices.ContainsFunc(healthy, isEligible) || w.leaderKnowsTooFew(healthy)
+	lacksNodes := w.lease.hidden != nil && len(healthy) < len(w.nodes)
+	return w.oracle.mayNeedForce() || !slices.ContainsFunc(healthy, isEligible) || w.leaderKnowsTooFew(healthy) ||
+		lacksNodes || w.isSetUnusable()
+}
+
+// isSetUnusable reports whether the in-sync set elects no node although all of them answer: no member has its store
+// any more, or the set is inherited and has names that the nodes have given up since.
+func (w *world) isSetUnusable() bool {
+	hasStore := func(m core.Member) bool { return w.bearers[m].state.ID == m.ID }
+	hasOldNames := w.lease.hidden != nil && w.oracle.renamed
+	return w.elected && (hasOldNames || !slices.ContainsFunc(w.lease.inSync, hasStore))
 }
 
 // leaderKnowsTooFew reports whether a faulty leader has never heard of a healthy node that the others need to go on.
@@ -294,7 +304,7 @@ func (w *world) converge() {
 	isForked := func(n *node) bool { return serving(w.nodes) != nil && w.hasExpiredFork(n, serving(w.nodes)) }
 	switch {
 	case w.runUntil(limit, w.hasConverged):
-	case !o.mayNeedForce() && !w.hasConflict() && !slices.ContainsFunc(w.nodes, isForked):
+	case !o.mayNeedForce() && !w.hasConflict() && !w.isSetUnusable() && !slices.ContainsFunc(w.nodes, isForked):
 		w.fail(Convergence, "not without force")
 	case !w.forceUntil(w.nodes, w.hasConverged):
 		w.fail(Convergence, "not even with force")

@@ -51,6 +51,9 @@ type world struct {
 	nodes []*node
 	cut   [maxNodes][maxNodes]bool // nothing arrives between two nodes
 	lease lease
+	// pastLeases are the states that the lease has had with a set. While leaseDown is set, no node reaches it.
+	pastLeases []lease
+	leaseDown  bool
 	// bearers has the node of each member that the lease may have. Its name and address may belong to another one now.
 	bearers map[core.Member]*node
 	oracle  oracle

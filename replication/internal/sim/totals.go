@@ -27,13 +27,15 @@ const (
 	movedLeader       Rare = "a node is elected as a member with another name"
 	reclaimed         Rare = "a master learns of its own promotion from another node"
 	removedNode       Rare = "a node is removed"
+	staleSet          Rare = "a leader replaces an inherited set that was out of date"
+	electionLoses     Rare = "an election reports a loss that has happened"
 )
 
 // RareStates lists them.
 var RareStates = []Rare{
 	lateLog, expiredLog, slaveRestarts, copyRestarts, oldBackup, remounted, otherAcks, inheritedRead,
 	acksRaised, acksLowered, acksRestored, inheritedLowering, reportedLoss, demoted,
-	olderTerm, byPromises, brokenPromise, movedLeader, reclaimed, removedNode,
+	olderTerm, byPromises, brokenPromise, movedLeader, reclaimed, removedNode, staleSet, electionLoses,
 }
 
 // Totals count what histories have done.
