@@ -17,6 +17,8 @@ type clusterJSON struct {
 	Epoch   int64                `json:"epoch"`
 	Leader  *replication.Member  `json:"leader"` // null: there is none
 	InSync  []replication.Member `json:"inSync"`
+	// Inherited is as in [replication.Cluster].
+	Inherited bool `json:"inherited,omitempty"`
 }
 
 func (a *app) cluster() *cobra.Command {
@@ -122,13 +124,16 @@ func (a *app) runCluster(ctx context.Context, f *groupFlags) error {
 		return fmt.Errorf("cluster %s has never had a leader", name)
 	}
 	if a.json {
-		return writeJSON(a.out, clusterJSON{name, c.Epoch, c.Leader, c.InSync})
+		return writeJSON(a.out, clusterJSON{name, c.Epoch, c.Leader, c.InSync, c.Inherited})
 	}
 	leader := "none"
 	if c.Leader != nil {
 		leader = printable(c.Leader.Name) + " at " + printable(c.Leader.Address)
 	}
 	printf(a.out, "cluster  %s\nleader   %s\nepoch    %d\n\n", printable(name), leader, c.Epoch)
+	if c.Inherited {
+		printf(a.out, "The voters have begun again, so this set may be old. The next election needs all brokers.\n\n")
+	}
 	w := tabwriter.NewWriter(a.out, 0, 8, 2, ' ', 0)
 	printf(w, "in sync\taddress\tstore\n")
 	for _, m := range c.InSync {
