@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/testing/memlease"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -111,13 +112,18 @@ func TestAppendIsHiddenAndFailsWithoutItsLastSlave(t *testing.T) {
 		"two slaves":         {size: 3, acks: 2},
 		"flushed":            {size: 2, acks: 1, durability: warmlog.Flushed},
 		"lease without Acks": {size: 2, ttl: defaultTTL},
-		"whole in-sync set":  {size: 3, ttl: defaultTTL, acks: 1},
 	} {
 		t.Run(name, inBubble(func(t *testing.T) {
 			g := startGroup(t, o)
 			g.members[0].wantNoConfirmationWithout(g.members[1])
 		}))
 	}
+	// The other slave would be enough, but the master cannot store a set without the silent one.
+	t.Run("whole in-sync set", inBubble(func(t *testing.T) {
+		g := startGroup(t, groupOptions{size: 3, ttl: defaultTTL, acks: 1})
+		g.members[0].setLeaseFault(memlease.Fault{Unreachable: true})
+		g.members[0].wantNoConfirmationWithout(g.members[1])
+	}))
 	t.Run("after SetAcks", inBubble(func(t *testing.T) {
 		g := startGroup(t, groupOptions{size: 2})
 		g.members[0].setAcks(1)

@@ -80,6 +80,7 @@ func TestReadinessDoesNotRelyOnOldKnowledge(t *testing.T) {
 		"not in the in-sync set": {defaultTTL, func(a, b *machine) {
 			b.stop()
 			a.g.await("a smaller set", func() bool { return !b.isEligible() })
+			time.Sleep(moment) // the answer of the lease reaches the master
 			a.setLeaseFault(memlease.Fault{Unreachable: true})
 			b.start()
 			time.Sleep(time.Second)
