@@ -44,7 +44,8 @@ import (
 )
 
 // Open opens the store in a directory, and creates it unless Options.ReadOnly is set. If the process runs as root, the
-// files that it adds to the store get the owner of their directory.
+// files that it adds to the store get the owner of their directory. A writable store stays in its directory if the
+// process changes its working directory.
 //
 // After a kill, the last commits and changes of topics of a node can be only in its log. A Store without that node
 // cannot save them before it deletes their segment. So open such a directory with package node, or set
@@ -92,7 +93,10 @@ func OpenContext(ctx context.Context, dir string, o Options) (*Store, error) {
 // Package recovery has the rules of steps 3 to 6. A read-only store skips steps 2 and 6, and changes no file in the
 // others. The files of a queue are read at its first use.
 func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
-	s := &Store{options: o, paths: layout.Store(dir), cache: mapfile.NewCache(mapfile.DefaultLimit())}
+	s := &Store{options: o, dir: dir, paths: layout.Store(dir), cache: mapfile.NewCache(mapfile.DefaultLimit())}
+	if !o.ReadOnly { // tools name the files of a read-only store as their user has named its directory
+		s.paths = layout.Store(fsutil.Anchor(dir))
+	}
 	s.readOnly = o.ReadOnly
 	s.groups, s.catalog = parts.SetupOf(&o).Groups, parts.SetupOf(&o).Catalog
 	s.options.Retention = o.Retention.clone()
@@ -149,8 +153,8 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 	fetcher := history.NewFetcher(s.view)
 	s.fetched.SetSource(fetcher)
 	s.access = parts.NewAccess(parts.Parts{
-		Appender: s.appender, Health: s.health, Retention: s.retention, Work: s.work, Repair: s.openRepairer(),
-		Reserve: s.reserve, Threshold: s.threshold, Flushed: s.options.Durability == Flushed,
+		Paths: s.paths, Appender: s.appender, Health: s.health, Retention: s.retention, Work: s.work,
+		Repair: s.openRepairer(), Reserve: s.reserve, Threshold: s.threshold, Flushed: s.options.Durability == Flushed,
 		ReplicasRefusal: s.replicasRefusal, ReplaceTombstones: s.replaceTombstones,
 		Reader: s.reader, Queues: s.view, States: s.states, Lead: s.lead, Log: s.log,
 		FormerEnd: s.recovered.FormerEnd, SyncHadFailed: s.recovered.State.SyncFailed,

@@ -44,7 +44,7 @@ func entriesIn(bytes, entrySize, minEntries int64) int64 {
 func (s *Store) diskOf(dir string) fsutil.Usage {
 	disk, err := fsutil.DiskUsage(dir)
 	if err != nil {
-		disk, _ = fsutil.DiskUsage(s.Dir())
+		disk, _ = fsutil.DiskUsage(string(s.paths))
 	}
 	return disk
 }

@@ -87,6 +87,7 @@ import (
 type Store struct {
 	// Open sets these fields. Each part has its own locks.
 	options    Options
+	dir        string // as Open has got it
 	paths      layout.Store
 	cache      *mapfile.Cache
 	log        *commitlog.Log
@@ -167,8 +168,8 @@ func (s *Store) Bounds() (min, max int64) {
 // Now returns the time of Options.Clock.
 func (s *Store) Now() time.Time { return s.options.Clock() }
 
-// Dir returns the directory of the store.
-func (s *Store) Dir() string { return string(s.paths) }
+// Dir returns the directory of the store, as it was passed to Open.
+func (s *Store) Dir() string { return s.dir }
 
 // SegmentSize returns the size of a segment in bytes.
 func (s *Store) SegmentSize() int64 { return s.log.SegmentSize() }

@@ -15,13 +15,14 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
 )
 
 // checkProtection returns an error if the store had access control, and the options have none.
 func (b *Broker) checkProtection() error {
-	file := acl.File(b.o.Dir)
+	file := acl.File(fsutil.Anchor(b.o.Dir))
 	if _, err := os.Stat(file); err == nil && b.o.Users == nil {
 		return fmt.Errorf("the store has access control: set Options.Users (--admin-file), "+
 			"or move %s aside to admit all clients", file)

@@ -12,8 +12,8 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/base/wake"
-	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/remote"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/sources"
 	"github.com/warmlog/warmlog/message"
 )
@@ -126,7 +126,7 @@ func (b *Broker) queryMessage(r *remoting.Request, answer *remoting.Command) err
 	var records [][]byte
 	var corrupt error
 	for _, c := range found.Corrupt {
-		if filepath.Dir(c.File) == layout.Store(b.store.Dir()).CommitLog() { // a corrupt index file costs only time
+		if filepath.Dir(c.File) == parts.Of(b.store).Paths.CommitLog() { // a corrupt index file costs only time
 			corrupt = c
 		}
 	}

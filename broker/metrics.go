@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/traffic"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -79,7 +80,7 @@ func (b *Broker) collectStorage(s *scrape) {
 	gauge := func(name, help string, v int64) {
 		s.gauge("storage_"+name, help, v, "storage_type", "local", "storage_medium", "disk")
 	}
-	if disk, err := fsutil.DiskUsage(b.store.Dir()); err == nil {
+	if disk, err := fsutil.DiskUsage(string(parts.Of(b.store).Paths)); err == nil {
 		gauge("size", "Used bytes of the file system of the store's directory.", disk.Used)
 	}
 	st := b.store.Stats()

@@ -19,6 +19,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/offsets"
 	"github.com/warmlog/warmlog/broker/internal/traffic"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/broker/config"
 	"github.com/warmlog/warmlog/internal/node/lifecycle"
@@ -61,7 +62,7 @@ func newBroker(o Options) *Broker {
 	}
 	b.settings.SetAsWritten(o.asWritten)
 	b.tables = metadata.New(metadata.Options{
-		Dir:           o.Dir,
+		Dir:           fsutil.Anchor(o.Dir),
 		MaxBytes:      o.MaxTable,
 		Cluster:       o.Cluster,
 		BrokerName:    o.Name,

@@ -6,7 +6,6 @@ import (
 	"os"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -18,7 +17,7 @@ func dropBehind(s *warmlog.Store) (end func()) { return mapfile.DropBehind(parts
 // coldIndex returns the index of a store, with reads that leave the page cache as it was. They are never cancelled,
 // because a failed read would count as corruption.
 func coldIndex(s *warmlog.Store) *keyindex.Index {
-	return keyindex.New(layout.Store(s.Dir()).Index(), func(f *os.File) io.ReaderAt {
+	return keyindex.New(parts.Of(s).Paths.Index(), func(f *os.File) io.ReaderAt {
 		return mapfile.ColdReader(context.Background(), parts.Of(s).Files, f)
 	})
 }

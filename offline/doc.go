@@ -17,13 +17,15 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 )
 
 // inLog returns the corruption of a byte of the commit log, given by its physical offset.
 func inLog(s *warmlog.Store, off int64, kind error) *message.CorruptionError {
 	at := off % s.SegmentSize()
-	return &message.CorruptionError{File: filepath.Join(layout.Store(s.Dir()).CommitLog(), layout.FileName(off-at)), Offset: at, Err: kind}
+	file := filepath.Join(parts.Of(s).Paths.CommitLog(), layout.FileName(off-at))
+	return &message.CorruptionError{File: file, Offset: at, Err: kind}
 }
 
 // report calls progress, which may be nil.

@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
 )
@@ -96,7 +97,7 @@ func Inspect(ctx context.Context, s *warmlog.Store) (*Info, error) {
 	if err != nil {
 		return nil, err
 	}
-	paths := layout.Store(s.Dir())
+	paths := parts.Of(s).Paths
 	s.Replica().Ends() // finds what another process has written since Open
 	names := s.Queues()
 	i := &Info{Dir: s.Dir(), SegmentSize: s.SegmentSize(), QueueFileSize: consumequeue.FindFileSize(paths.ConsumeQueue(), names),

@@ -30,7 +30,7 @@ func openToRead(ctx context.Context, dir string, o warmlog.Options) (*warmlog.St
 // findLosses returns the missing parts of the log. It fails for a directory that is no store, which a read-only Open
 // takes for an empty one.
 func findLosses(ctx context.Context, s *warmlog.Store) ([]*message.CorruptionError, error) {
-	if err := layout.CheckStore(layout.Store(s.Dir())); err != nil {
+	if err := layout.CheckStore(parts.Of(s).Paths); err != nil {
 		return nil, err
 	}
 	return parts.Of(s).Losses(ctx)

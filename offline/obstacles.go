@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -33,7 +34,7 @@ func (o obstacle) note() string {
 
 // findObstacles lists the obstacles of a store. It ignores segments that a writer adds during the call.
 func findObstacles(s *warmlog.Store) ([]obstacle, error) {
-	paths, err := fsutil.List(layout.Store(s.Dir()).CommitLog())
+	paths, err := fsutil.List(parts.Of(s).Paths.CommitLog())
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +68,7 @@ func findQueueObstacles(s *warmlog.Store) []*message.CorruptionError {
 	var all []*message.CorruptionError
 	seen := map[string]bool{}
 	for _, q := range allQueues(s) {
-		dir := consumequeue.Dir(layout.Store(s.Dir()).ConsumeQueue(), q.Topic, q.ID)
+		dir := consumequeue.Dir(parts.Of(s).Paths.ConsumeQueue(), q.Topic, q.ID)
 		for _, path := range []string{filepath.Dir(dir), dir} {
 			if !seen[path] && isNoDirectory(path) {
 				seen[path] = true

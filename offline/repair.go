@@ -182,7 +182,7 @@ func planLoss(ctx context.Context, s *warmlog.Store, accepted bool) ([]RepairSte
 	if err := checkComplete(ctx, s); !accepted || !errors.Is(err, warmlog.ErrLogMissing) {
 		return nil, err
 	}
-	paths := layout.Store(s.Dir())
+	paths := parts.Of(s).Paths
 	steps := []RepairStep{{What: acceptLoss, File: paths.CommitLog()}}
 	begin, _ := s.Bounds()
 	bases, err := recovery.SegmentsBelow(paths, begin)

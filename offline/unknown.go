@@ -8,6 +8,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/checkpoint"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -21,7 +22,7 @@ type unknownQueues struct {
 }
 
 func newUnknownQueues(s *warmlog.Store) (*unknownQueues, error) {
-	table, _, err := checkpoint.ReadTable(layout.Store(s.Dir()), s.Recovery().Dispatched)
+	table, _, err := checkpoint.ReadTable(parts.Of(s).Paths, s.Recovery().Dispatched)
 	u := &unknownQueues{store: s, needSearch: table != nil && !table.Complete}
 	if table == nil || !table.Complete {
 		u.known = map[consumequeue.Named]bool{}

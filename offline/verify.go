@@ -8,8 +8,8 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -38,7 +38,7 @@ type Verification struct {
 // Verify leaves the places of corrupt records in the file warmlog/findings. The present or next writer of the store
 // then lists them, and has them repaired from a replica.
 func Verify(ctx context.Context, s *warmlog.Store, progress func(warmlog.Progress), corrupt func(*message.CorruptionError)) (*Verification, error) {
-	found := findings{paths: layout.Store(s.Dir())}
+	found := findings{paths: parts.Of(s).Paths}
 	v, err := verify(ctx, s, progress, func(c *message.CorruptionError) {
 		found.add(c)
 		corrupt(c)
@@ -74,7 +74,7 @@ func verify(
 	for _, loss := range losses {
 		v.report(loss)
 	}
-	paths := layout.Store(s.Dir())
+	paths := parts.Of(s).Paths
 	_, err = os.Stat(paths.ConsumeQueueExt())
 	v.ext = err == nil
 	defer func() {
@@ -190,7 +190,7 @@ func (v *verifier) obstacles() error {
 	for _, c := range findQueueObstacles(v.store) {
 		v.report(c)
 	}
-	if dir := layout.Store(v.store.Dir()).CommitLog(); isWriteProtected(dir) {
+	if dir := parts.Of(v.store).Paths.CommitLog(); isWriteProtected(dir) {
 		v.result.Notes = append(v.result.Notes, writeProtectedNote(dir))
 	}
 	return err

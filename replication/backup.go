@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/snapshot"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
@@ -26,7 +25,7 @@ func (n *Node) expiredUpTo(w *welcome) (int64, error) {
 	if !other.CannotCompare(&own) {
 		return w.Shared, nil
 	}
-	paths := layout.Store(n.log.Dir())
+	paths := n.parts.Paths
 	origin, isBackup := n.origin()
 	// Below their first epochs all logs seem to share their history. That proves nothing, and refutes nothing.
 	switch shared := w.Epochs.Shared(origin, own.End); {
@@ -57,7 +56,7 @@ func (n *Node) epochsSharedWith(other *core.History) epochs {
 
 // origin returns the epochs that the source of a restored backup had, or nil if they are unknown.
 func (n *Node) origin() (es epochs, isBackup bool) {
-	recorded, isBackup := snapshot.Origin(layout.Store(n.log.Dir()), n.log.Ends().Written)
+	recorded, isBackup := snapshot.Origin(n.parts.Paths, n.log.Ends().Written)
 	if json.Unmarshal(recorded, &es) != nil {
 		return nil, isBackup
 	}

@@ -92,12 +92,12 @@ func Start(store *warmlog.Store, o Options) (*Node, error) {
 	if err := store.SetRole(context.Background(), store.Role()); err != nil {
 		return nil, fmt.Errorf("replication: %w", err)
 	}
-	if _, exists := started.LoadOrStore(store.Dir(), true); exists {
+	if _, exists := started.LoadOrStore(parts.Of(store).Paths, true); exists {
 		return nil, fmt.Errorf("replication: %w: %s", ErrStarted, store.Dir())
 	}
 	n, err := start(store, o)
 	if err != nil {
-		started.Delete(store.Dir())
+		started.Delete(parts.Of(store).Paths)
 		return nil, fmt.Errorf("replication: %w", err)
 	}
 	return n, nil
@@ -218,7 +218,7 @@ func (n *Node) advertised() string {
 func (n *Node) Close() error { return n.closeOnce() }
 
 func (n *Node) close() error {
-	defer started.Delete(n.log.Dir())
+	defer started.Delete(n.parts.Paths)
 	n.beginClose()
 	n.closing.Store(true)
 	if n.o.Lease != nil {

@@ -56,7 +56,7 @@ func (n *Node) followRocketMQ(ctx context.Context, l *link) error {
 	if n.hasArchive() {
 		return fmt.Errorf("%w by this node: %w", ErrRefused, errArchiveProtocol)
 	}
-	if err := layout.RecordRocketMQMaster(layout.Store(n.log.Dir())); err != nil { // a broker imports its timers later
+	if err := layout.RecordRocketMQMaster(n.parts.Paths); err != nil { // a broker imports its timers later
 		return err
 	}
 	// RocketMQ masters only send what consumers may see. Remove the limit of an earlier master.

@@ -41,7 +41,7 @@ func (f *stateFile) file() layout.Sealed {
 
 // openState reads the state of a store. A store without one gets an identity, which the core saves when it starts.
 func openState(store *warmlog.Store) (*stateFile, error) {
-	f := &stateFile{paths: layout.Store(store.Dir()), reserve: parts.Of(store).Reserve, writing: newLock()}
+	f := &stateFile{paths: parts.Of(store).Paths, reserve: parts.Of(store).Reserve, writing: newLock()}
 	var saved savedState
 	if err := f.file().Read(&saved); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err

@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/health"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -80,7 +81,7 @@ func (r *replay) findLostJournal() error {
 		return nil
 	}
 	store := r.s.j.store
-	expired, known, err := layout.ReadExpired(layout.Store(store.Dir()))
+	expired, known, err := layout.ReadExpired(parts.Of(store).Paths)
 	if oldest, _ := store.Bounds(); known && expired < oldest {
 		r.addGap(gap{records: 1, to: math.MaxInt64})
 	}

@@ -30,8 +30,8 @@ import (
 	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/internal/metadata"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/node/offsets"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/statelog"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -133,7 +133,7 @@ func Open(ctx context.Context, o Options) *Log {
 		l.users = (*metadata.Users[acl.User])(o.Users)
 		l.tables[Users] = userTable(l.users)
 	}
-	l.hadReplica.Store(layout.Store(o.Store.Dir()).WasReplicated())
+	l.hadReplica.Store(parts.Of(o.Store).Paths.WasReplicated())
 	l.sends.Store(new(sync.RWMutex))
 	l.reader.Follow(o.States, queue, state{l}, "a change of settings is skipped; another broker has to send its table")
 	l.CatchUp(ctx)
@@ -147,7 +147,7 @@ func (l *Log) NoteReplica() {
 	if l.hadReplica.Swap(true) {
 		return
 	}
-	if err := layout.Store(l.store.Dir()).MarkReplicated(); err != nil {
+	if err := parts.Of(l.store).Paths.MarkReplicated(); err != nil {
 		l.o.Logger.Warn("after a restart, changes of settings may bypass the log until a slave connects", "error", err)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/node/router"
@@ -139,7 +138,7 @@ func (n *Node) receive(d replication.Document) {
 
 // markReplicated lets the next start know that there are other nodes.
 func (n *Node) markReplicated() {
-	if err := layout.Store(n.store.Dir()).MarkReplicated(); err != nil {
+	if err := parts.Of(n.store).Paths.MarkReplicated(); err != nil {
 		n.options.Logger.Warn("after a restart, readers may skip the messages that only a slave has", "error", err)
 	}
 }

@@ -20,6 +20,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/node/catalog"
@@ -70,13 +71,14 @@ func Open(ctx context.Context, dir string, o Options) (*Node, error) {
 		}
 	}
 	n := &Node{options: o, started: make(chan struct{}), sharing: wake.NewJob(), watching: wake.NewJob()}
-	o.Store.Events.Locked = func() error { return n.loadOffsets(dir) }
+	anchored := fsutil.Anchor(dir)
+	o.Store.Events.Locked = func() error { return n.loadOffsets(anchored) }
 	if !o.Store.PauseRetention { // pause until the offsets have the commits in the log
 		o.Store.PauseRetention, parts.SetupOf(&o.Store).PausesForStart = true, true
 	}
 	parts.SetupOf(&o.Store).Groups = &n.groups
 	parts.SetupOf(&o.Store).KeepsOwnLog = o.keepsOwnLog()
-	if n.catalog = catalog.New(dir, o.Logger); o.HasCatalog {
+	if n.catalog = catalog.New(anchored, o.Logger); o.HasCatalog {
 		parts.SetupOf(&o.Store).Catalog = n.catalog
 	}
 	n.store, err = warmlog.OpenContext(ctx, dir, o.Store)

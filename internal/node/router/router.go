@@ -41,7 +41,6 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/base/private"
-	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/sources"
@@ -95,7 +94,7 @@ func New(o Options) *Router {
 	r := &Router{options: o, id: ID(o.Name), token: rand.Text(), store: o.Store, replication: o.Replication}
 	r.verdicts = newVerdicts(time.Now())
 	r.expiries = expiries{followed: time.Now(), connected: map[string]time.Time{}}
-	r.hadOthers = layout.Store(o.Store.Dir()).WasReplicated()
+	r.hadOthers = parts.Of(o.Store).Paths.WasReplicated()
 	r.parts = parts.Of(o.Store)
 	r.identity = r.parts.Identity
 	r.parts.Fetcher.SetSlaves(private.Of(r.replication).Supplier)

@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/iosched"
+	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/files/reserve"
@@ -39,6 +40,8 @@ type Identity struct {
 
 // Parts are parts of a store. A read-only store has only those that readers need.
 type Parts struct {
+	// Paths names the files. Unlike warmlog.Store.Dir, that of a writable store ignores the working directory.
+	Paths layout.Store
 	// Queues is what readers see of the queues. Nothing else here tells of their state.
 	Queues *view.Queues
 	// States applies the records of the states that all nodes share.
