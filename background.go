@@ -26,6 +26,7 @@ func (s *Store) startLoops() {
 		s.done.Go(func() { s.deletions.run(ctx) })
 		s.done.Go(func() { s.checkpoints.SyncLoop(ctx) })
 		s.done.Go(func() { s.reserve.AdjustLoop(ctx) })
+		s.done.Go(func() { s.probeLoop(ctx) })
 		s.done.Go(func() { s.health.MeasureLoop(ctx, s.retention.DiskLimits, s.retention.Wake) })
 		if s.recovered.End > 0 && (s.retention.Limits().DeletesAnything() || s.view.MayHaveRemoved()) {
 			s.retention.Wake()

@@ -68,7 +68,8 @@ var (
 	// [*MovedError].
 	ErrMoved = errors.New("the group was moved")
 
-	// ErrFailed: a write or sync failed. The store accepts no messages until it is reopened; reads continue.
+	// ErrFailed: a write or sync failed, or the disk or the files of the store are gone. The store accepts no messages
+	// until it is reopened; reads continue.
 	// The message of an append that returns it may be in the log.
 	ErrFailed = commitlog.ErrFailed
 

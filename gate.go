@@ -83,6 +83,17 @@ func (g *gate) whileOpen(f func() error) error {
 	return f()
 }
 
+// unlessAlone is like whileOpen, but omits f instead of waiting for a call that needs the store alone.
+func (g *gate) unlessAlone(f func()) {
+	if !g.slow.TryRLock() {
+		return
+	}
+	defer g.slow.RUnlock()
+	if !g.closed.Load() {
+		f()
+	}
+}
+
 // enterAlone is like enter, but waits for all other changes, and blocks new ones until the caller calls leaveAlone.
 func (g *gate) enterAlone() error {
 	if g.readOnly {

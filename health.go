@@ -27,8 +27,8 @@ const (
 	// docs/retention.md#when-the-disk-is-full.
 	DiskFull = "disk-full"
 
-	// NoSpace: the last append found no disk space or quota, or only space that is set aside for waiting messages.
-	// Later appends are still tried.
+	// NoSpace: the last append found no disk space or quota, or only space that is set aside for waiting messages. The
+	// store also checks each second whether a message of 4 KiB would find space. Later appends are still tried.
 	// Remedy: Free space, or let the groups consume. Set disk limits, so that retention acts before the disk is full.
 	NoSpace = "no-space"
 
@@ -109,8 +109,9 @@ const (
 	NoCheckpoint = "no-checkpoint"
 
 	// CheckpointBlocked: a checkpoint or a sync of the log has not ended after 30 s, or appends have waited for 10 s
-	// because 4 million queue entries are in memory. Only in the second case is Condition.Refuses set, and appends fail
-	// with [ErrBusy] until a checkpoint has written the entries.
+	// because 4 million queue entries are in memory. In the second case Condition.Refuses is set, and appends fail with
+	// [ErrBusy] until a checkpoint has written the entries. It is also set if no sync has ended for 10 s while appends
+	// depend on one, in a "Flushed" store or above Options.MaxUnsynced.
 	// Remedy: Check the disk, and look for "no-checkpoint".
 	CheckpointBlocked = "checkpoint-blocked"
 
@@ -155,8 +156,10 @@ const (
 	// "warmlog repair".
 	AppendBlocked = "append-blocked"
 
-	// AppendFailed: a write or sync of the log has failed. Appends fail with [ErrFailed] until the store is reopened.
-	// Remedy: Check the disk and the kernel's log, and restart.
+	// AppendFailed: a write or sync of the log has failed, the file system has shut down or become read-only, or files
+	// of the store are gone. Appends fail with [ErrFailed] until the store is reopened.
+	// Remedy: Check the disk, its mount and the kernel's log. Stop the process, put back the file that the cause names,
+	// and start it again. See docs/monitoring.md#a-master-that-cannot-serve.
 	AppendFailed = "append-failed"
 
 	// DispatchFailed: the queues could not be written, or a truncation of the log has failed. New messages do not reach

@@ -165,6 +165,10 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 		KnowsDispatched: !s.readOnly || s.recovered.Plan.TrustState, InCallback: s.acks.inCallback,
 		IsPausedByUser: s.isPausedByUser,
 	})
+	if !s.readOnly { // the conditions must be right from the first question on
+		_, _ = s.health.Measure(s.retention.DiskLimits) // MeasureLoop reports an error
+		s.probeSpace(ctx)
+	}
 	s.startLoops()
 	return s, nil
 }

@@ -44,10 +44,15 @@ func (s *Store) lead(ctx context.Context, limit int64) error {
 
 // setRole changes the role. A new master shows its log up to a physical offset.
 func (s *Store) setRole(ctx context.Context, role getmessage.Role, limit int64) error {
-	if err := s.enterAlone(); err != nil {
-		return err
+	err := s.whileAlone(func() error { return s.changeRole(ctx, role, limit) })
+	if err == nil && role == getmessage.Master {
+		s.probeSpace(ctx) // a master needs more space than a slave
 	}
-	defer s.leaveAlone()
+	return err
+}
+
+// changeRole is setRole for a caller that has shut the gate.
+func (s *Store) changeRole(ctx context.Context, role getmessage.Role, limit int64) error {
 	if role == s.Role() {
 		return nil
 	}

@@ -93,9 +93,7 @@ func (b *Broker) groupState(status replication.Status) *groupstate.State {
 		Acks: status.Acks, RestoreAcks: status.RestoreAcks, Loss: advice.ForBroker(status.Loss),
 		Slaves: b.slavesOf(status), Faults: []groupstate.Problem{}, Conditions: []groupstate.Problem{},
 	}
-	if err := b.store.Replica().Writable(); err != nil && s.Accepts {
-		s.Accepts, s.State = false, err.Error()
-	}
+	s.Accepts = s.Accepts && status.Refusal == ""
 	s.State = advice.ForBroker(s.State)
 	if link := status.Master; link != nil {
 		s.Master = &groupstate.Peer{

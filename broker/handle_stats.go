@@ -76,7 +76,7 @@ func (b *Broker) runtimeInfo(_ *remoting.Request, answer *remoting.Command) erro
 	maps.Copy(table, b.traffic.Figures())
 	b.addLimitFigures(table)
 	// A broker that works alone has nothing to add.
-	if accepts := log.Accepts && b.store.Replica().Writable() == nil; !accepts || len(log.Slaves) > 0 {
+	if accepts := log.Accepts && log.Refusal == ""; !accepts || len(log.Slaves) > 0 {
 		table["acceptsMessages"], table["replicationState"] = fmt.Sprint(accepts), log.State
 		if len(log.InSync) > 0 {
 			table["inSyncNodes"] = strings.Join(log.InSync, ",")

@@ -139,8 +139,12 @@ func (w *segmentWriter) hasFullSize() bool {
 
 // discard deletes a segment without records.
 func (w *segmentWriter) discard() {
+	// The file may have no name yet, or its path may lead into a copy of the log, which another process writes.
+	isNamed := layout.CheckPlace(w.file, w.Path()) == nil
 	_ = w.close()
-	_ = os.Remove(w.Path()) // fails if the file has no name yet
+	if isNamed {
+		_ = os.Remove(w.Path()) // the next creation removes a file that stays
+	}
 }
 
 func (w *segmentWriter) close() error {

@@ -1,7 +1,6 @@
 package metrics
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -59,8 +58,8 @@ func (c *collector) problems(conditions []warmlog.Condition) (lines []string, re
 		lines = append(lines, fmt.Sprintf("%s: %v", one.Name, one.Err))
 		refuses = refuses || one.Refuses
 	}
-	lacksSpace := c.store.Role() == getmessage.Master && errors.Is(c.store.Replica().Writable(), warmlog.ErrNoSpace)
-	return lines, refuses || lacksSpace
+	isMaster := c.store.Role() == getmessage.Master
+	return lines, refuses || isMaster && parts.Of(c.store).Health.Refusal() != nil
 }
 
 func (h *handler) serveHealth(w http.ResponseWriter, _ *http.Request) {

@@ -194,7 +194,7 @@ func (d *driver) observe() {
 	slices.SortFunc(slaves, func(a, b core.Slave) int { return strings.Compare(a.Name, b.Name) })
 	d.seen = core.Observed{
 		Min: ends.Min, End: ends.Written, Whole: ends.Whole, Visible: ends.Visible,
-		Full: n.o.Lease != nil && n.log.Writable() != nil, Failed: ends.Failed,
+		Full: n.o.Lease != nil && n.parts.Health.Refusal() != nil, Failed: ends.Failed,
 		Linked: p.placed.Load() && !p.gone.Load(), Promised: core.Time(n.promised.Load()), Slaves: slaves,
 	}
 }

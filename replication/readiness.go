@@ -83,7 +83,7 @@ func (n *Node) checkOwnState() error {
 		}
 	}
 	if n.leading.Load() {
-		return cmp.Or(n.master.admit(), n.log.Writable())
+		return cmp.Or(n.master.admit(), n.parts.Health.Refusal())
 	}
 	if err := n.whyNoMaster(); err != nil {
 		return fmt.Errorf("this slave follows no master: %w", err)

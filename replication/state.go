@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/reserve"
+	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication/internal/core"
@@ -21,6 +22,9 @@ type stateFile struct {
 	reserve *reserve.Reserve // lets a node with a full disk take over
 
 	witness string // of this run; see [layout.NewWitness]
+
+	// health, if set, knows whether the paths still lead to the store. The state must not vouch for another log.
+	health *health.Monitor
 
 	writing lock
 	named   bool                       // the file names witness; guarded by writing
@@ -42,6 +46,7 @@ func (f *stateFile) file() layout.Sealed {
 // openState reads the state of a store. A store without one gets an identity, which the core saves when it starts.
 func openState(store *warmlog.Store) (*stateFile, error) {
 	f := &stateFile{paths: parts.Of(store).Paths, reserve: parts.Of(store).Reserve, writing: newLock()}
+	f.health = parts.Of(store).Health
 	var saved savedState
 	if err := f.file().Read(&saved); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -100,6 +105,9 @@ func (f *stateFile) probe() {
 
 // write replaces the content of the file. The caller holds writing.
 func (f *stateFile) write(st core.State) error {
+	if f.health != nil && f.health.Displaced() != nil {
+		return f.health.Displaced()
+	}
 	err := f.file().Swap(savedState{st, f.witness})
 	if err == nil && !f.named {
 		f.named = true

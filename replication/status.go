@@ -15,8 +15,12 @@ type Status struct {
 	// State describes in one line what the node does.
 	State string `json:"state"`
 	Epoch int64  `json:"epoch"`
-	// Accepts is set if the node is a master and replication lets it accept messages. Otherwise State has the reason.
+	// Accepts is set if the node is a master, replication lets it accept messages, and its store has not failed.
+	// Otherwise State has the reason. It stays set on a full disk, where the master still takes trims and deletions.
 	Accepts bool `json:"accepts"`
+	// Refusal is the lasting reason for which a master refuses the messages of producers, including a full disk. It is
+	// known before a producer sends, and /healthz has status 503 while it is set. State then has the same text.
+	Refusal string `json:"refusal,omitempty"`
 	// Acks is the result of [Node.Acks].
 	Acks int `json:"acks,omitempty"`
 	// RestoreAcks is the number that returns by itself after [Node.LowerAcks]; 0: none.
@@ -136,9 +140,11 @@ func (n *Node) Status() Status {
 
 // status adds what only a master knows.
 func (m *master) status(s *Status) {
-	s.State, s.Accepts = "accepts messages", true
-	if err := m.admit(); err != nil {
-		s.State, s.Accepts = err.Error(), false
+	monitor := m.n.parts.Health
+	stopped := cmp.Or(monitor.Failure(), m.admit())
+	s.State, s.Accepts = "accepts messages", stopped == nil
+	if err := cmp.Or(stopped, monitor.Refusal()); err != nil {
+		s.State, s.Refusal = err.Error(), err.Error()
 	}
 	if at := m.confirmed.Load(); m.acks() > 0 && at >= 0 && at != never {
 		s.Confirmed = &at

@@ -55,6 +55,9 @@ func (f *StateFile) record(files layout.Derived, change func(*layout.State)) err
 // Derived returns the description of the derived files at the last checkpoint.
 func (f *StateFile) Derived() layout.Derived { return f.file.Derived() }
 
+// CheckPlace is [layout.CheckPlace] for the file.
+func (f *StateFile) CheckPlace() error { return f.file.CheckPlace() }
+
 // Close closes the file.
 func (f *StateFile) Close() error { return f.file.Close() }
 

@@ -149,6 +149,9 @@ func (w *Writer) saveLocked(ctx context.Context, index indexRule) error {
 	if w.syncErr != nil {
 		return fmt.Errorf("no checkpoint since a sync failed: %w", w.syncErr)
 	}
+	if err := w.options.Health.Displaced(); err != nil {
+		return err
+	}
 	c, err := w.capture(ctx)
 	if err != nil {
 		return err

@@ -155,3 +155,14 @@ func TestBacklogSignalsOnceThatACheckpointIsDue(t *testing.T) {
 		}
 	})
 }
+
+func TestFullBacklogIsARefusalWithoutAProducer(t *testing.T) {
+	inBubble(t, func(t *testing.T, m *health.Monitor, b *health.Backlog) {
+		b.Add(health.MaxBacklog)
+		m.ProbeRoom(true)
+		time.Sleep(11 * time.Second)
+		if err := m.Refusal(); !errors.Is(err, health.ErrBusy) {
+			t.Errorf("the refusal is %v", err)
+		}
+	})
+}

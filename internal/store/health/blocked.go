@@ -125,4 +125,6 @@ func isFileError(err error) bool {
 }
 
 // stopsAppends reports whether appends are refused without an attempt.
-func (c Condition) stopsAppends() bool { return c.Refuses() && c.Name != AppendBlocked }
+func (c Condition) stopsAppends() bool {
+	return c.Refuses() && c.Name != AppendBlocked && !errors.Is(c.Err, errStalled)
+}

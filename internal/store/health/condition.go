@@ -53,7 +53,7 @@ type Condition struct {
 
 // Refuses reports whether appends fail while the condition lasts.
 func (c Condition) Refuses() bool {
-	if c.Name == CheckpointBlocked { // only once the backlog is full
+	if c.Name == CheckpointBlocked { // only once the backlog is full, or appends depend on the sync
 		return errors.Is(c.Err, ErrBusy)
 	}
 	return c.Name == DiskFull || c.Name == AppendBlocked || c.Name == AppendFailed || c.Name == DispatchFailed

@@ -7,7 +7,8 @@
 // producer has had an acknowledgement, so only the operator can still learn of the loss.
 //
 // condition.go says which conditions are warnings, and which refuse appends. disk.go measures the file systems,
-// blocked.go tracks files that make appends fail, and backlog.go limits the queue entries in memory.
+// blocked.go tracks files that make appends fail, and backlog.go limits the queue entries in memory. probe.go sets
+// conditions while no producer sends.
 //
 // Crash: the package stores nothing. After a restart the disks are measured again, and the failure is forgotten.
 //
@@ -200,6 +201,18 @@ func (m *Monitor) CheckWritable() error {
 	}
 	if err := m.refusal.Load(); err != nil {
 		return *err
+	}
+	return nil
+}
+
+// Refusal returns the lasting reason for which the store refuses producers, or would as a master. It is the one source
+// of /healthz, of the status of a node, and of a master's decision to yield. Unlike [Monitor.CheckWritable] it includes
+// the conditions under which appends are still tried, because a small one or one to another queue may succeed.
+func (m *Monitor) Refusal() error {
+	for _, c := range m.Conditions() {
+		if c.Refuses() || c.Name == NoSpace {
+			return c.Err
+		}
 	}
 	return nil
 }

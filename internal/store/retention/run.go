@@ -58,6 +58,9 @@ func (m *Manager) Run(ctx context.Context) ([]Expired, error) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if err := m.options.Health.Displaced(); err != nil {
+		return nil, err
+	}
 	if err := m.updateAges(); err != nil {
 		return nil, err
 	}

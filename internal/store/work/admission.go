@@ -8,6 +8,8 @@ import (
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/message"
@@ -112,8 +114,7 @@ func (l *Ledger) admitMeasured(ctx context.Context, a *Append, bytes, added int6
 		room = s.ofWaiting()
 	}
 	if room < bytes && !l.overdrawLocked(a.rule(), bytes) && l.LeadingWork(a.raw) == 0 {
-		const format = "%w: %s has %d free bytes, which are kept for consumers and for %d bytes of waiting messages: %w"
-		err = fmt.Errorf(format, commitlog.ErrNoSpace, l.options.Paths.CommitLog(), s.free, s.debt, syscall.ENOSPC)
+		err = l.noRoom(s)
 	}
 	allowance := max(0, s.ofProducers()-bytes) / allowanceShare
 	forWaiting := max(0, s.ofWaiting()-bytes) / allowanceShare
@@ -139,6 +140,12 @@ func (l *Ledger) admitMeasured(ctx context.Context, a *Append, bytes, added int6
 	return err
 }
 
+// noRoom returns the error of an append that exceeds its room.
+func (l *Ledger) noRoom(s space) error {
+	const format = "%w: %s has %d free bytes, which are kept for consumers and for %d bytes of waiting messages: %w"
+	return fmt.Errorf(format, commitlog.ErrNoSpace, l.options.Paths.CommitLog(), s.free, s.debt, syscall.ENOSPC)
+}
+
 // overdrawLocked reports whether a write may exceed its room by the allowance of the reserve, and counts it. Without
 // that, it could not use the allowance on a disk that another process has filled.
 func (l *Ledger) overdrawLocked(rule *Rule, bytes int64) bool {
@@ -152,7 +159,30 @@ func (l *Ledger) overdrawLocked(rule *Rule, bytes int64) bool {
 // IsShort reports whether the last measurement has found no room for waiting messages.
 func (l *Ledger) IsShort() bool { return l.isShort.Load() }
 
-// Refresh counts the debt again. It ends the conditions of refused appends once these would fit.
+// Probe is [Ledger.Refresh] for a master whose disk may have no room for producers, or has had none. For any other, it
+// costs one measurement of the disk at most.
+func (l *Ledger) Probe(ctx context.Context) error {
+	o := &l.options
+	if !o.IsMaster() || !l.setsSpaceAside() {
+		return nil
+	}
+	usage, err := fsutil.DiskUsage(o.Paths.CommitLog())
+	if err != nil {
+		return err
+	}
+	// No limit and no preallocated space counts here, so a measurement can only find more room.
+	worst := space{
+		free: usage.Free(), all: usage.All, headroom: o.Appender.Headroom.Load(), uncovered: l.promised.Load(),
+		log: o.Appender.End() - o.Log.Min(), segment: o.Log.SegmentSize(),
+	}
+	if worst.ofWaiting() > 0 && !o.Health.IsSet(health.NoSpace, string(o.Paths)) {
+		return nil
+	}
+	return l.Refresh(ctx)
+}
+
+// Refresh counts the debt again. It ends the conditions of refused appends once these would fit. At a master it sets
+// the condition that a small append of a producer would set.
 func (l *Ledger) Refresh(ctx context.Context) error {
 	defer l.report()
 	l.mu.Lock()
@@ -171,6 +201,11 @@ func (l *Ledger) Refresh(ctx context.Context) error {
 	l.isShort.Store(s.ofWaiting() < s.margin()/2)
 	if l.refusal.isOver(s, l.options.IsMaster(), time.Now()) {
 		l.refusal = refusal{}
+	}
+	if bytes := private.Of(l.options.Appender).ProbeBytes(); l.options.IsMaster() && s.ofProducers() < bytes {
+		refused := refusal{err: l.noRoom(s), bytes: max(bytes, l.refusal.bytes), at: time.Now()}
+		refused.free = s.free - s.ofProducers() + refused.bytes
+		l.refusal = refused
 	}
 	if l.stall.isOver(s, l.options.IsMaster(), l.measuredMin) {
 		l.stall = stall{}

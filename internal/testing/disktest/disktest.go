@@ -75,11 +75,17 @@ func mount(t testing.TB, what string, args ...string) string {
 // files on it.
 func CutPower(t testing.TB, dir, image string) {
 	t.Helper()
+	ShutDown(t, dir)
+	Unmount(t, dir)
+	Run(t, "mount", "-o", "loop", image, dir)
+}
+
+// ShutDown stops a mounted ext4 or XFS, as an error of its device does.
+func ShutDown(t testing.TB, dir string) {
+	t.Helper()
 	f, err := os.Open(dir)
 	must(t, err)
 	must(t, errors.Join(shutDown(f), f.Close()))
-	Unmount(t, dir)
-	Run(t, "mount", "-o", "loop", image, dir)
 }
 
 // Unmount unmounts a file system before the end of the test.
