@@ -31,6 +31,7 @@ var drills = []drill{
 	{"lost-master", drillLostMaster, nil},
 	{"lost-slave", drillLostSlave, nil},
 	{"unreachable-master", drillUnreachableMaster, func(r *run) bool { return r.hasLease() && r.acks > 0 }},
+	{"lost-files", drillLostFiles, nil},
 	{"replaced-node", drillReplacedNode, nil},
 	{"replaced-node", drillReplacedNode, func(r *run) bool { return !r.hasLease() }},
 	{"moved-nodes", drillMovedNodes, nil},
