@@ -56,7 +56,7 @@ func (s *Store) probeFiles() {
 
 // probeSpace sets the conditions that a small append of a producer would set now.
 func (s *Store) probeSpace(ctx context.Context) {
-	// A change of the role can wait for a disk that hangs. The other probes must go on meanwhile.
+	// A change of the role can wait for a disk that hangs. The other probes must go on during that wait.
 	s.unlessAlone(func() {
 		if s.health.Failure() == nil {
 			s.health.ProbeRoom(s.Role() == getmessage.Master)

@@ -25,7 +25,7 @@ const (
 )
 
 // beginStop ends the readiness of the node. An elected master without a successor then waits while a slave is about to
-// become one, until ctx ends. It accepts messages meanwhile.
+// become one, until ctx ends. It accepts messages while it waits.
 //
 // Only the first call waits. The tool, the broker and the node each call it, and the outermost one knows how much time
 // there is. Later calls return the time that the first one has taken, too.

@@ -71,8 +71,8 @@ type command struct {
 	Replace  bool                 `json:"replace,omitempty"`
 	TTL      time.Duration        `json:"ttl,omitempty"`
 	InSync   []replication.Member `json:"inSync,omitempty"`
-	// Inherits is set in an opAcquire if the candidate is going to store a set in place of an inherited one. Release 0.6
-	// is not, so its election ends the inheritance.
+	// Inherits is set in an opAcquire if the candidate is going to store a set in place of an inherited one. One of
+	// release 0.6 is not, so its election ends the inheritance.
 	Inherits bool `json:"inherits,omitempty"`
 }
 

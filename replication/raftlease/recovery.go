@@ -57,7 +57,8 @@ func (l *Lease) acceptInheritance(ctx context.Context) error {
 			}
 			continue
 		}
-		c := command{Op: opAcquire, Key: rand.Int64(), TTL: state.TTL, Member: state.InSync[0], Revision: state.Revision}
+		c := command{Op: opAcquire, Key: rand.Int64(), TTL: state.TTL, Revision: state.Revision}
+		c.Member = state.InSync[0]
 		if _, err := l.submit(ctx, c); err != nil {
 			return err
 		}

@@ -87,7 +87,7 @@ func (c *Core) isOverdue(p *progress, s *Slave) bool {
 	case c.now-p.outrun >= 3*limit:
 		return true
 	case s == nil:
-		// All slaves connect anew for another epoch or number of slaves, and one of them is the last. So a missing
+		// All slaves connect again for another epoch or number of slaves, and one of them is the last. So a missing
 		// connection shows a failure only if that of another slave has outlasted it.
 		return slices.ContainsFunc(c.seen.Slaves, func(other Slave) bool { return other.Since <= p.connected })
 	}
