@@ -30,7 +30,11 @@ func (l *Lease) Recover(ctx context.Context) error {
 	if !v.hasBegunAgain() {
 		err = l.forceNextGeneration(ctx, v)
 	}
-	if v = l.book.look(); v.hasBegunAgain() { // possibly by themselves, just before the request
+	// They may have begun again by themselves just before the request, and the last voter may still be joining.
+	joining, cancel := l.within(ctx, pollTimeout)
+	defer cancel()
+	v, _ = l.book.await(joining, func(v view) bool { return v.group().Generation <= 1 || v.hasBegunAgain() })
+	if v.hasBegunAgain() {
 		return l.acceptInheritance(ctx)
 	}
 	return err
