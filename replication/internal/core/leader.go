@@ -45,7 +45,9 @@ func (c *Core) begin() {
 	next := c.takeAcks()
 	// Within one epoch the highest number counts, so only a lower one needs another epoch.
 	continues := a.resumes && s.ownsLastEpoch() && c.seen.Whole == c.seen.End && next.Acks >= s.Policy.Acks &&
-		(compared || alone && c.evidence != Doubtful && !a.forced)
+		(compared || alone && !a.forced)
+	// A power cut may have taken records that consumers have read and no slave had. Only an epoch tells where.
+	continues = continues && (c.evidence != Doubtful || compared && c.isLossless(&n))
 	c.reportLoss(&n)
 	c.lead = &leadership{since: c.now, supported: c.now, evidence: c.evidence}
 	if compared || a.forced {

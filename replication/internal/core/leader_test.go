@@ -71,7 +71,8 @@ func TestMasterContinuesItsEpoch(t *testing.T) {
 		"alone":          {func(*Config, *State, *Observed) {}, false, true, true},
 		"killed":         {func(_ *Config, s *State, _ *Observed) { s.Boot = "boot" }, false, true, false},
 		"in doubt":       {func(_ *Config, s *State, _ *Observed) { s.Doubt = "some" }, false, false, false},
-		"… but compared": {func(_ *Config, s *State, _ *Observed) { s.Doubt = "some" }, true, true, false},
+		"… but compared": {func(_ *Config, s *State, _ *Observed) { s.Doubt = "some" }, true, false, false},
+		"compared":       {func(*Config, *State, *Observed) {}, true, true, true},
 		"forced":         {func(c *Config, _ *State, _ *Observed) { c.Force = true }, false, false, false},
 		"an open batch": {
 			func(_ *Config, _ *State, log *Observed) { log.Whole, log.Visible = 150, 150 }, false, false, false,

@@ -59,13 +59,14 @@ func TestPromotionMarksAnEpochWithoutALoss(t *testing.T) {
 	}
 }
 
-func TestPowerCutEndsTheMarkOfAContinuedEpoch(t *testing.T) {
+// Consumers may have read records that no slave has had, and only the end of an epoch moves them back.
+func TestPowerCutEndsTheEpochAlthoughAllSlavesAnswer(t *testing.T) {
 	for _, boot := range []string{"", "an earlier one"} {
 		s := masterState()
 		s.Boot, s.Epochs[1].Lossless = boot, true
 		r := newRig(t, Config{Master: true, Replicas: []string{"b"}, Acks: 1}, s)
 		r.answer(reportOf("b", Follower, "2a")).step(Copied{Address: "b"})
-		check(t, "the epoch", r.disk.Epochs.Last().ID, "2a")
+		check(t, "the epoch continues", r.disk.Epochs.Last().ID == "2a", boot == "")
 		check(t, "the mark", r.disk.Epochs.Last().Lossless, boot == "")
 	}
 }
