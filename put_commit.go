@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/record"
@@ -35,6 +36,8 @@ type Commit struct {
 	Last Position
 	// Skipped is the number of messages between Last and To, which a filter has rejected or which are corrupt.
 	Skipped int64
+	// Mark is that of the pull. If it is outdated, the commit fails. It applies only if its offset is To.
+	Mark Mark `json:",omitzero"`
 }
 
 // MovedError is the error of a commit that has had no effect, because its group is not where the consumer has left it.
@@ -109,6 +112,7 @@ func (s *Store) putWithCommit(
 	}
 	commit := parts.Commit{
 		Topic: c.Topic, Group: c.Group, Queue: c.QueueID, From: c.From, To: c.To,
+		Mark:   positions.Sealed(c.Mark).Open(),
 		Fault:  c.checkOffsets(),
 		Verify: func() (bool, error) { return s.verifyLast(ctx, c) },
 		First: func(offset int64) (int64, error) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
 )
@@ -36,6 +37,25 @@ func BenchmarkCommit(b *testing.B) {
 	b.ReportAllocs()
 	for i := int64(0); b.Loop(); i++ {
 		check(b, n.Commit(topic, "readers", 0, 1+i%messages))
+	}
+}
+
+// BenchmarkCommitMarked is BenchmarkCommit with the mark of a pull.
+func BenchmarkCommitMarked(b *testing.B) {
+	const messages = 1024
+	n := openAlone(b)
+	appendInput(b, n, messages)
+	var batch getmessage.Batch
+	defer batch.Release()
+	var result node.PullResult
+	b.ReportAllocs()
+	for i := int64(0); b.Loop(); i++ {
+		if i%messages == 0 { // each return to the first message is a seek
+			var err error
+			result, err = n.Pull(b.Context(), node.PullRequest{Topic: topic, Group: "readers", Offset: messages}, &batch)
+			check(b, err)
+		}
+		check(b, n.CommitMarked(topic, "readers", 0, 1+i%messages, result.Mark))
 	}
 }
 

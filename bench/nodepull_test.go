@@ -13,7 +13,7 @@ import (
 )
 
 // BenchmarkNodePull pulls batches of 32 resident records of 1 KiB from a node, for a group. The node verifies those of
-// a reopened log. Fresh ones, which it has just written, need no check.
+// a reopened log, whose pulls follow each other with marks. Fresh ones, which it has just written, need no check.
 func BenchmarkNodePull(b *testing.B) {
 	const batchSize = 32
 	shape := backlog.Shape{Queues: 1, Body: 1024}
@@ -28,8 +28,8 @@ func BenchmarkNodePull(b *testing.B) {
 		request := node.PullRequest{Topic: backlog.Topic, Group: "readers"}
 		for ; b.Loop(); request.Offset = batch.NextOffset {
 			request.Offset = prepare(n, request.Offset)
-			_, err := n.Pull(b.Context(), request, &batch)
-			if err != nil || len(batch.Records()) == 0 {
+			result, err := n.Pull(b.Context(), request, &batch)
+			if request.Mark = result.Mark; err != nil || len(batch.Records()) == 0 {
 				b.Fatalf("no records at %d: %v", request.Offset, err)
 			}
 		}

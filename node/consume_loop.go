@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/generation"
+	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/files/topicwatch"
 	"github.com/warmlog/warmlog/internal/files/turns"
 	"github.com/warmlog/warmlog/internal/node/offsets"
@@ -39,9 +40,10 @@ type consumeLoop struct {
 	smallTurns int // see smallBatch
 }
 
-// cursor is the offset from which the loop reads a batch, with the generation of the queue that it belongs to.
+// cursor is the place from which the loop reads a batch. Its generation also tells how much of a batch is left after a
+// truncation.
 type cursor struct {
-	offset     int64
+	positions.Mark
 	generation *generation.Generation
 }
 
@@ -144,7 +146,7 @@ func (l *consumeLoop) turn(ctx context.Context, queue int32) error {
 		return err
 	}
 	defer b.Release()
-	if err := l.read(ctx, p, from.offset); err != nil {
+	if err := l.read(ctx, p, from.Offset); err != nil {
 		return err
 	}
 	l.order.Set(int(queue), turns.Place(b))
@@ -157,14 +159,14 @@ func (l *consumeLoop) turn(ctx context.Context, queue int32) error {
 		return nil
 	}
 	if b.Status == getmessage.OffsetFoundNull && b.Decision.Reason == getmessage.NextExpired {
-		l.awaitMessage(p, from.offset)
+		l.awaitMessage(p, from.Offset)
 		return nil
 	}
-	if b.NextOffset <= from.offset { // the store marks the queue when there is more
+	if b.NextOffset <= from.Offset { // the store marks the queue when there is more
 		return nil
 	}
 	defer func() { l.options.Results.reset() }() // the function can give the loop its results
-	delivered, err := l.deliver(p, from.offset)
+	delivered, err := l.deliver(p, from.Offset)
 	if err = cmp.Or(err, n.lifecycle.CheckOpen()); err != nil {
 		return err
 	}
@@ -195,11 +197,11 @@ func (l *consumeLoop) locate(ctx context.Context, p offsets.Position) (at cursor
 			return at, false, cmp.Or(n.lifecycle.CheckOpen(), err)
 		}
 	}
-	if at.offset, ok = n.offsets.Continue(p); !ok && visible > 0 {
+	if at.Mark, ok = n.offsets.Continue(p); !ok && visible > 0 {
 		if hasBegun, err := l.begin(ctx, p); !hasBegun {
 			return at, false, cmp.Or(n.lifecycle.CheckOpen(), err)
 		}
-		at.offset, _ = n.offsets.Continue(p) // another node may have been first
+		at.Mark, _ = n.offsets.Continue(p) // another node may have been first
 	}
 	return at, visible > 0, nil
 }
@@ -250,10 +252,10 @@ func (l *consumeLoop) deliver(p offsets.Position, from int64) (delivered bool, e
 // reports whether the group is at the end of the batch.
 func (l *consumeLoop) commit(p offsets.Position, from cursor, next int64) (isAtEnd bool, err error) {
 	kept := from.generation.Rewind(next)
-	if kept <= from.offset {
+	if kept <= from.Offset {
 		return false, nil
 	}
-	isThere, err := l.node.offsets.Advance(p, from.offset, kept)
+	isThere, err := l.node.offsets.Advance(p, from.Mark, kept)
 	return isThere && kept == next, err
 }
 

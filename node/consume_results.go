@@ -9,6 +9,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
@@ -59,9 +60,12 @@ const refusalsPerCheck = 4
 // the meantime, if this node is no longer the master, if the disk has no space before other queues were read, or if
 // those of smaller batches may fit.
 func (l *consumeLoop) commitResults(ctx context.Context, p offsets.Position, from cursor, next int64) error {
-	o := warmlog.PutOptions{
-		Commit: &warmlog.Commit{Topic: p.Topic, QueueID: p.Queue, Group: p.Group, From: from.offset, To: next},
-	}
+	mark := from.Mark
+	mark.Reader, mark.Offset = p.Hash(), next
+	o := warmlog.PutOptions{Commit: &warmlog.Commit{
+		Topic: p.Topic, QueueID: p.Queue, Group: p.Group, From: from.Offset, To: next,
+		Mark: warmlog.Mark(positions.Seal(mark)),
+	}}
 	if l.options.Durable {
 		o.Durability = warmlog.Flushed
 	}
@@ -88,7 +92,7 @@ func (l *consumeLoop) commitResults(ctx context.Context, p offsets.Position, fro
 	}
 	l.smallTurns = max(l.smallTurns-1, 0)
 	if left := slices.DeleteFunc(placed, func(a warmlog.Appended) bool { return !a.Duplicate }); len(left) > 0 {
-		l.node.router.WarnLeftOut(p, from.offset, len(left))
+		l.node.router.WarnLeftOut(p, from.Offset, len(left))
 	}
 	return err
 }

@@ -52,14 +52,14 @@
 //
 // # Consumers in other processes
 //
-// A server offers [Node.Pull] and [Node.Commit] to its clients, at every node. That Pull takes a [PullRequest], which
-// adds the group's offset, a time to wait and the choice of a node to the getmessage.Request of [warmlog.Store.Pull].
-// A consumer of a queue takes these steps:
+// A server offers [Node.Pull] and [Node.CommitMarked] to its clients, at every node. That Pull takes a [PullRequest],
+// which adds the group's offset, a time to wait and the choice of a node to the getmessage.Request of
+// [warmlog.Store.Pull]. A consumer of a queue takes these steps:
 //
 //  1. Pull with the Offset [Committed]. An omitted Offset is 0, which repeats the whole queue.
-//  2. Process the records, and commit the NextOffset of the result. To store results exactly once, pass them to
-//     [Node.Put] with the Commit of the result instead.
-//  3. Pull at that offset, from the node that the result names.
+//  2. Process the records, and commit the NextOffset and the Mark of the result. To store results exactly once, pass
+//     them to [Node.Put] with the Commit of the result instead.
+//  3. Pull with that offset and mark, from the node that the result names.
 //
 // The consumer then reads a backlog from a slave, so that the master keeps the newest messages in its page cache. It
 // returns to the master when it has caught up. In clients, a [Table] follows the results, avoids nodes that do not

@@ -191,7 +191,7 @@ func ExampleNode_Pull() {
 			fmt.Printf("%d %s\n", record.QueueOffset(), record.Body())
 		}
 		batch.Release()
-		check(n.Commit("orders", "billing", 0, result.NextOffset))
+		check(n.CommitMarked("orders", "billing", 0, result.NextOffset, result.Mark))
 		check(n.Close())
 	}
 	// Output:
@@ -215,7 +215,7 @@ func ExampleNode_PullAny() {
 	}
 	i, result, err := n.PullAny(ctx, requests, &batch)
 	check(err)
-	requests[i].Offset = result.NextOffset // for the next call
+	requests[i].Offset, requests[i].Mark = result.NextOffset, result.Mark // for the next call
 	fmt.Printf("queue %d: %s\n", requests[i].QueueID, batch.Records()[0].Body())
 	// Output: queue 1: paid
 }

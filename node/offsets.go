@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
@@ -58,46 +59,55 @@ func checkPosition(p offsets.Position, offset int64) error {
 	return checkGroup(p.Group)
 }
 
-// Commit stores that a group has consumed all messages of a queue below an offset. A group can have any name of 1 to
-// 255 bytes. Commit the NextOffset of a pull, at the node that has answered it. A lower offset than before moves the
-// group back. The commit is in memory when Commit returns: see [Node.FlushOffsets]. In a topic of
-// Retention.TrimConsumed, the first commit of a group and a lower one wait for up to 3 s until they are durable.
+// CommitMarked stores that a group has consumed all messages of a queue below an offset. That is the NextOffset of a
+// pull, or a lower one after a part of its records, and mark is the Mark of that pull. Commit at the node that has
+// answered it. A lower offset than before moves the group back.
+//
+// The commit is in memory when the call returns: see [Node.FlushOffsets]. In a topic of Retention.TrimConsumed, the
+// first commit of a group and a lower one wait for up to 3 s until they are durable. To commit together with the
+// results of a batch, or only if no other consumer has, use [Node.Put] with the option Commit.
+//
+// With the zero mark, the call is [Node.Commit]. Otherwise it takes effect, or returns one of these errors:
+//
+//   - a *warmlog.MovedError if a reset, a fail-over or a deletion has outdated the mark. The consumer has nothing to do
+//     but to go on: its next pull is moved.
+//   - a [*NotMasterError] if this node does not know the history of the mark: see [Node.Pull].
+//   - [ErrInvalid] if the mark is for another group or queue, or the offset is above that of the mark.
+//   - those of Commit.
+func (n *Node) CommitMarked(topic, group string, queue int32, offset int64, mark warmlog.Mark) error {
+	position, m := offsets.Position{Topic: topic, Group: group, Queue: queue}, positions.Sealed(mark).Open()
+	if m.IsZero() {
+		return n.Commit(topic, group, queue, offset)
+	}
+	if err := checkPosition(position, offset); err != nil {
+		return err
+	}
+	if m.Reader != position.Hash() {
+		return invalidError(fmt.Sprintf("the mark is not for group %q in %q/%d", group, topic, queue))
+	}
+	if offset > m.Offset {
+		return invalidError(fmt.Sprintf("offset %d is above %d, where the pull of the mark has ended", offset, m.Offset))
+	}
+	m.Offset = offset
+	if err := n.offsets.CommitMarked(position, &m); !errors.Is(err, offsets.ErrUnknownHistory) {
+		return err
+	}
+	return n.unknownHistory()
+}
+
+// Commit is [Node.CommitMarked] for a consumer without a mark, such as one that reads from the store. A group can have
+// any name of 1 to 255 bytes.
 //
 // A master refuses an offset beyond the end of the queue with [ErrInvalid], because the group would skip later
 // messages. A slave accepts it: the master may have these messages. When the master learns of such a commit, it moves
-// the group back, unless its queue has grown to that offset by then.
+// the group back, unless its queue has grown to that offset by then. A master that is not ready returns
+// replication.ErrStarting.
 //
-// A commit has no effect if a reset, a fail-over or a deletion has moved the group, and its consumer has not followed.
-// It follows by reading from the new offset, with [Node.Pull] or in any way from the store of this node. A consumer
-// that uses Pull learns of the move from its next result, and Commit returns nil. Any other gets a *warmlog.MovedError,
-// at the latest from a later commit. docs/node.md#when-a-group-is-moved has an example.
-//
-// A master that is not ready returns replication.ErrStarting. To commit together with the results of a batch, or only
-// if no other consumer has, use [Node.Put] with the option Commit.
-//
-// # Consumers that read from the store
-//
-// This section concerns only consumers that use neither Consume nor Pull. Each new epoch counts as a move for them,
-// even if it has lost nothing, because the node cannot know how far a consumer has read at the former master. The first
-// ignored commit after a fail-over returns nil, because it may be that of a consumer which last pulled there. So does
-// an ignored commit beyond the end of the queue. The other ignored commits return the MovedError, except during the
-// two minutes that are described below.
-//
-// If a request to the store names its Group, the node sees exactly where the consumer reads. FollowFrom, Messages and
-// the readers of the log name no group. For them the node notes which messages it has given to any reader without a
-// group. A commit is "covered" if such readers have got every message from the new offset up to the commit. After a
-// move, a commit counts at once in these cases:
-//
-//   - [Node.Offset] or a MovedError has reported the new offset, and the commit is covered by reads after that.
-//   - The commit is covered, and the reader that has got furthest is exactly at the committed offset.
-//   - The commit is below the offset from which the group was moved back, and it is covered or Offset was called.
-//
-// If a new epoch has not moved the group back, weaker evidence suffices from two minutes after its beginning: the
-// commit is covered, or Offset was called and no reader has left out a message. Before that time, Commit ignores it and
-// returns nil. The same rules apply to the option Commit of [Node.Put].
-//
-// The node cannot tell readers without a group apart. If several of them read one queue, name the group in the
-// requests. A consumer that wants to continue beyond the new offset must call [Node.Reset] first.
+// After a reset, a deletion or a new epoch, the node ignores commits beyond the offset of the group until it sees that
+// the consumer reads from there. A consumer that uses [Node.Pull] learns of the move from its next result, and Commit
+// returns nil. Any other gets a *warmlog.MovedError, at the latest from a later commit. It then reads again from that
+// offset, from the store of this node. Name the Group in these requests, because the node cannot tell readers without a
+// group apart: see docs/guarantees.md#consumers-without-marks.
 func (n *Node) Commit(topic, group string, queue int32, offset int64) error {
 	position := offsets.Position{Topic: topic, Group: group, Queue: queue}
 	if err := checkPosition(position, offset); err != nil {
@@ -123,8 +133,8 @@ func (n *Node) FlushOffsets(ctx context.Context) error { return n.lifecycle.Flus
 
 // Offset returns the offset at which a group continues in a queue. If the group has none, it returns 0 and false.
 //
-// A consumer that reads from there has followed a move of its group: see [Node.Commit]. A monitor should use
-// [Node.Lags], which the node never takes for the question of a consumer.
+// A consumer without marks that reads from there has followed a move of its group: see [Node.Commit]. A monitor should
+// use [Node.Lags], which the node never takes for the question of a consumer.
 //
 // A starting master waits for the offsets of its slaves. After 3 s it returns replication.ErrStarting.
 func (n *Node) Offset(ctx context.Context, topic, group string, queue int32) (offset int64, found bool, err error) {
@@ -139,16 +149,14 @@ func (n *Node) Offset(ctx context.Context, topic, group string, queue int32) (of
 	return offset, found, nil
 }
 
-// Reset makes a group continue at an offset of a queue, which can be lower or higher than its own. The next pull of a
-// running consumer moves it there, once, at whichever node it arrives. Reset returns when the offset is saved at this
-// node. If only the save fails, the reset applies nevertheless.
+// Reset makes a group continue at an offset of a queue, which can be lower or higher than its own. The pulls of a
+// running consumer are moved there, at each node that has received the reset. Reset returns when the offset is saved at
+// this node. If only the save fails, the reset applies nevertheless.
 //
 // At a master, an offset beyond the end of the queue selects that end, so that the group skips no later message.
 //
 // Prefer the master. A node that is cut off passes a reset on when it returns, unless it has missed a fail-over and
 // must start over with an empty log. The offset may then name another message, so the group keeps that of the master.
-// Until a node has the reset, it can also give its own offset to a consumer that has just followed the reset elsewhere.
-// That undoes the reset, so check its effect if nodes were cut off.
 func (n *Node) Reset(topic, group string, queue int32, offset int64) error {
 	position := offsets.Position{Topic: topic, Group: group, Queue: queue}
 	if err := checkPosition(position, offset); err != nil {

@@ -19,8 +19,6 @@ import (
 
 // poll is a call of [Node.PullAny]. It tries its pulls in rounds, with a long poll between two rounds, and ends at the
 // first pull that has news for its consumer.
-//
-// The router reports a reset only once. So a poll asks it about a pull only when it can still answer that pull.
 type poll struct {
 	node     *Node
 	batch    *getmessage.Batch
@@ -41,7 +39,8 @@ type pull struct {
 	woken getmessage.Woken // in the state woken
 
 	result PullResult
-	delays bool // the result is due after router.RetryDelay
+	end    int64 // of the queue, as the read for the result has found it; negative: there was none
+	delays bool  // the result is due after router.RetryDelay
 }
 
 type pullState uint8
@@ -140,10 +139,10 @@ func (c *poll) sweep(requests []PullRequest, answered *pull) {
 	store.Fetched.Sweep(requests[0].reader(), store.Prefetch, func() (next []remote.Position) {
 		for i := 1; i < len(requests); i++ {
 			r := &requests[(answered.index+i)%len(requests)]
-			if r.Stay && r.Offset == Committed {
+			if offset, _ := r.place(); r.Stay && offset == Committed {
 				next = append(next, c.node.nextOf(r.reader()))
 			} else if r.Stay { // any other consumer is sent to the slave
-				next = append(next, remote.Position{Name: r.reader(), Offset: r.Offset})
+				next = append(next, remote.Position{Name: r.reader(), Offset: offset})
 			}
 		}
 		return next
@@ -170,13 +169,14 @@ func (c *poll) fallBack() *pull {
 
 // begin overwrites a pull with a request, and tries it.
 func (c *poll) begin(ctx context.Context, p *pull, r *PullRequest) (err error) {
-	n, offset := c.node, r.Offset
+	n := c.node
+	offset, mark := r.place()
 	if offset == Committed {
 		if offset, err = n.committedOffset(ctx, r); err != nil {
 			return err
 		}
-	} else {
-		n.join(ctx, r)
+	} else if mark.IsZero() {
+		n.join(ctx, r, offset)
 	}
 	p.Pull = router.Pull{
 		Request: getmessage.Request{
@@ -184,6 +184,7 @@ func (c *poll) begin(ctx context.Context, p *pull, r *PullRequest) (err error) {
 			MaxMessages: r.MaxMessages, MaxBytes: r.MaxBytes, Filter: r.Filter, Verify: true,
 		},
 		ID:      router.PullID{Group: r.Group, Topic: r.Topic, Queue: r.QueueID, Offset: offset},
+		Mark:    mark,
 		Zone:    r.Zone,
 		Stays:   r.Stay,
 		Brokers: routing.Group{WhenSlow: routing.AnySlave},
@@ -198,7 +199,9 @@ func (c *poll) begin(ctx context.Context, p *pull, r *PullRequest) (err error) {
 		return c.refuse(ctx, p, n.wrongRole())
 	}
 	n.router.Resume(&p.Pull)
-	if p.Request.Offset == 0 && r.Group != "" {
+	if !mark.IsZero() && !p.IsUnknown { // only now the offset is known to be valid
+		n.join(ctx, r, p.Request.Offset)
+	} else if mark.IsZero() && p.Request.Offset == 0 && r.Group != "" {
 		n.router.WarnReplay(p.Position())
 	}
 	return c.try(ctx, p)
@@ -207,6 +210,9 @@ func (c *poll) begin(ctx context.Context, p *pull, r *PullRequest) (err error) {
 // try reads the batch of a pull, and sets its state.
 func (c *poll) try(ctx context.Context, p *pull) error {
 	n, b := c.node, c.batch
+	if p.IsUnknown {
+		return c.refuse(ctx, p, n.unknownHistory())
+	}
 	if c.isShared && p.Request.Group == "" { // only the batch can tell such a reader that its queue was deleted
 		generation.MarksOf(b).Recall(&generation.Reader{Topic: p.Request.Topic, QueueID: p.Request.QueueID})
 	}
@@ -219,7 +225,11 @@ func (c *poll) try(ctx context.Context, p *pull) error {
 		p.Moved = true
 	}
 	if b.Status == getmessage.OffsetOverflowBadly && !p.Moved {
-		if offset, ok := n.offsets.Fallback(p.Position()); ok && offset < b.NextOffset {
+		offset, ok := n.offsets.Fallback(p.Position())
+		if !p.Mark.IsZero() && n.router.Leads() { // a valid mark is never beyond the end
+			offset, ok = n.offsets.Offset(p.Position())
+		}
+		if ok && offset < b.NextOffset {
 			p.Request.Offset, p.Moved = offset, true
 		}
 	}
@@ -245,15 +255,28 @@ func (c *poll) answer(ctx context.Context, p *pull, v router.Verdict) {
 		From:       n.self,
 		Next:       n.nextNode(v, served),
 	}
-	if p.result.Moved && !p.Moved {
-		p.result.Lost = b.Lost
-	}
+	p.result.Lost, p.end = c.lost(p), b.MaxOffset
 	isFirst := p.ID.Offset == 0 || p.ID.Offset == b.MinOffset && n.router.BeginsFirst() &&
 		parts.Of(n.store).History.HasNoneBelow(ctx, p.ID.Topic, p.ID.Queue, b.MinOffset)
 	if v.Code == routing.Success && p.Request.Group != "" && isFirst {
 		_ = n.offsets.Begin(p.Position(), p.ID.Offset) // the first commit reports a full table
 	}
 	p.setState(v, served && v.Code == routing.PullNotFound)
+}
+
+// lost returns the number of messages that the result of a pull passes although the consumer needs them.
+func (c *poll) lost(p *pull) int64 {
+	b := c.batch
+	passed := b.NextOffset - p.Request.Offset
+	switch {
+	case passed <= 0: // the router has kept the consumer in its place
+		return 0
+	case len(b.Corrupt) > 0:
+		return int64(len(b.Corrupt))
+	case b.Lost == 0 && b.Status != getmessage.MessageWasRemoving:
+		return 0
+	}
+	return max(0, min(passed, b.NextOffset-c.node.router.Consumed(&p.Pull)))
 }
 
 // refuse sends the consumer of a failed pull to the master, or else returns the failure.
@@ -264,10 +287,11 @@ func (c *poll) refuse(ctx context.Context, p *pull, failure error) error {
 	n := c.node
 	p.ID.Offset = p.Request.Offset // the consumer may have been moved
 	v := n.router.Refuse(p.ID, routing.SystemError)
-	if v.Broker == routing.NoBroker && !p.Moved { // a move is reported only once, so its result comes first
+	if v.Broker == routing.NoBroker && !p.Moved { // a move needs no read, so its result comes first
 		return failure
 	}
 	p.result = PullResult{NextOffset: p.Request.Offset, Moved: p.Moved, From: n.self, Next: n.nextNode(v, false)}
+	p.end = -1
 	p.setState(v, false)
 	return nil
 }

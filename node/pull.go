@@ -9,32 +9,36 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/routing"
 )
 
-// Committed, as the Offset of a [PullRequest], selects the offset of the group. A group without one begins at the Start
-// of the request, by default at the first message that the master or one of its slaves still has.
+// Committed, as the Offset of a [PullRequest], selects the offset of its Mark, or without one that of the group. A
+// group without an offset begins at the Start of the request, by default at the first message that the master or one of
+// its slaves still has.
 //
 // A slave answers from its own copy of the offsets. If it is cut off from the master or has a new disk, that copy is
-// old or empty. The consumer then repeats messages, and those that were trimmed since are reported as Lost.
+// old or empty, and the consumer repeats messages.
 const Committed = -1
 
 // PullRequest asks [Node.Pull] or [Node.PullAny] for the messages of a queue. A store takes a [getmessage.Request].
 type PullRequest struct {
 	Topic string
-	// Group is the consumer group. It must have one consumer for each queue: only the first pull after a reset or a
-	// fail-over is moved. A pull without a group is not moved by these, unless its batch shows that
-	// the node has removed messages of the previous pull: see [warmlog.Store.Get].
+	// Group is the consumer group. It should have one consumer for each queue: two would get the same messages.
 	Group   string
 	QueueID int32
-	// Offset is [Committed] for the first pull of a consumer, and then the NextOffset of the last result.
+	// Offset is [Committed] for the first pull of a consumer, and then the NextOffset of the last result. Any other
+	// offset is a seek.
 	//
 	// Always set it: 0 is the first message of the queue, also with a Group. A consumer that omits Offset gets all
 	// messages again, and its commit moves the group back. The node logs a warning then.
 	Offset int64
+	// Mark is that of the last result, or zero for the first pull of a consumer. It applies if it is for this group and
+	// queue, and Offset is [Committed] or the mark's own. Otherwise the node ignores it.
+	Mark warmlog.Mark `json:",omitzero"`
 	// Start is where a new group begins if Offset is [Committed]. Only the master can set it: a slave that does not
 	// know the group yet, or only by a record that is not confirmed, returns a [*NotMasterError].
 	Start Start
@@ -59,11 +63,16 @@ type PullRequest struct {
 type PullResult struct {
 	// NextOffset is the offset of the next pull. Commit it when the records are processed.
 	NextOffset int64 `json:"nextOffset"`
+	// Mark says which history NextOffset belongs to. Pass it to the next pull, and to [Node.CommitMarked]. It is
+	// zero if the request has had no mark, and this node cannot check its offset, as a slave that lacks the messages.
+	Mark warmlog.Mark `json:"mark,omitzero"`
 	// Moved is set if the consumer cannot continue at the requested offset. The group was reset, a fail-over has lost
 	// messages, the topic was deleted, or the offset is outside of the queue. The batch has no records.
 	Moved bool `json:"moved,omitempty"`
-	// Lost is the number of messages that retention deleted before this pull, if that has moved the consumer. A new
-	// group that a slave moves to its first message counts them from 0.
+	// Lost is the number of messages that this result passes, and that the consumer will never get. With Moved,
+	// retention has deleted them, and they lie directly below NextOffset. Deleted messages that the group has already
+	// committed do not count. Otherwise they are among the records, and the Corrupt of the batch lists those that are
+	// corrupt. A new group that a slave moves to its first message counts from 0.
 	Lost int64 `json:"lost,omitempty"`
 	// From is the node that has answered. Commit there.
 	From Member `json:"from"`
@@ -106,8 +115,8 @@ const (
 // The records are read-only views of the log, and stay valid until the batch is released or used again: see
 // [getmessage.Batch]. A result can have no records, also before Wait is over.
 //
-// The consumer continues at the offset and the node of the result. Do not follow batch.Decision.SuggestSlave: it does
-// not know whether a slave can serve the consumer, or when the consumer should return.
+// The consumer continues with the offset and the mark of the result, at the node that it names. Do not follow
+// batch.Decision.SuggestSlave: it does not know whether a slave can serve the consumer, or when it should return.
 //
 // The errors are [ErrInvalid], and those of [warmlog.Store.Get], [Node.Offset], [Start] and ctx. A slave that cannot
 // read sends the consumer to its master instead of failing. If it has no master and Options.NoSlaveRead is set, it
@@ -115,35 +124,29 @@ const (
 //
 // # When a pull is moved
 //
-// A reset is reported to only one pull. If the answer to a pull is lost, make the next one at [Committed].
+// A pull with an outdated mark is moved, at any node and however often it is repeated. After a reset or a deletion it
+// continues at the offset of its group, or at 0 without one. After a fail-over or a power cut that has lost messages,
+// it continues at the first message that replaces them. The messages that it has got below that offset remain valid.
 //
-// A master moves a pull beyond the end of the queue to that end. It moves the pull back to the offset of its group
-// instead if the consumer may have read messages that this log lacks. So use [Node.Reset] to skip messages reliably.
-// There are two such cases:
+// A node that does not have the epoch of a mark sends the consumer to its master, or returns a [*NotMasterError]. A
+// master moves it to the offset of its group. But if the epoch is a later one, that master may have been replaced. It
+// then refuses the pull, unless it has a lease, has all its slaves, or has refused such pulls for a minute.
 //
-//   - The group has an offset from an earlier epoch, and has not yet continued from it in this one.
-//   - Messages may have been lost, as by a power cut, a forced election, or a promotion without the former master. An
-//     epoch that release 0.6 or an earlier one has begun counts as such, unless it is the first. This lasts until an
-//     election, or a promotion of a node with Replicas, in which all nodes answer.
+// A master moves a pull beyond the end of the queue to that end. If the consumer may have that offset from lost
+// messages, as after a promotion without the former master, it goes back to the offset of its group instead. So use
+// [Node.Reset] to skip messages reliably.
 //
 // If a slave has deleted the next message of a consumer and has no master, it does not move the consumer, because the
 // master may still have that message. The consumer waits until a master returns, the slave is promoted, or the group is
 // reset.
-//
-// After a fail-over, new messages can get the offsets of lost ones. A consumer skips these new messages in three cases:
-//
-//   - It pulls without a group, so the new master has no offset to move it back to.
-//   - Its group is so new that the offsets had not reached the promoted slave.
-//   - It has followed the fail-over, and then pulls at the former master, which is cut off and still serves its old
-//     log. When the consumer returns, the queue of the new master has already grown to the offset that it brings.
 func (n *Node) Pull(ctx context.Context, request PullRequest, batch *getmessage.Batch) (PullResult, error) {
 	_, result, err := n.PullAny(ctx, []PullRequest{request}, batch)
 	return result, err
 }
 
 // PullAny is [Node.Pull] for several queues, of any topics and groups. It answers one request, and returns its index.
-// The consumer continues that request at the offset and the node of the result, and repeats the others unchanged. With
-// an error, the index is that of the request that has failed, or -1.
+// The consumer continues that request as the result says, and repeats the others unchanged.
+// With an error, the index is that of the request that has failed, or -1.
 //
 // PullAny prefers a request that has messages, was moved, or must go to another node. If there is none, it waits for
 // all queues until the shortest Wait is over, and then answers a request without records. If that result has the reason
@@ -182,6 +185,7 @@ func (n *Node) PullAny(
 		wake.Pause(ctx, min(router.RetryDelay, time.Until(p.Deadline)))
 	}
 	result = p.result
+	result.Mark = n.markOf(&requests[p.index], p)
 	if p.Request.Group != "" && !p.Moved && result.NextOffset > p.ID.Offset {
 		if err := n.setCommit(&result, p, batch); err != nil {
 			batch.Release()
@@ -191,11 +195,37 @@ func (n *Node) PullAny(
 	return p.index, result, nil
 }
 
+// markOf returns the mark for the result of a pull.
+func (n *Node) markOf(r *PullRequest, p *pull) warmlog.Mark {
+	mark := p.Mark
+	isUnchecked := mark.IsZero() && r.Offset != Committed && !p.Moved && p.result.NextOffset > p.end
+	switch {
+	case p.IsUnknown: // the consumer keeps its own
+	case isUnchecked, mark.Epoch == 0:
+		return warmlog.Mark{}
+	default:
+		if mark.IsZero() {
+			mark.Reader = r.position().Hash()
+		}
+		n.offsets.Complete(&mark, p.result.NextOffset, p.end)
+	}
+	return warmlog.Mark(positions.Seal(mark))
+}
+
+// unknownHistory returns the error for a mark that another node must judge.
+func (n *Node) unknownHistory() error {
+	refusal := n.wrongRole()
+	if n.router.Leads() {
+		refusal = &NotMasterError{}
+	}
+	return fmt.Errorf("%w: %w", offsets.ErrUnknownHistory, refusal)
+}
+
 // setCommit sets the Commit of a pull that has got further.
 func (n *Node) setCommit(result *PullResult, p *pull, batch *getmessage.Batch) error {
 	c, records := &result.Commit, batch.Records()
 	c.Topic, c.QueueID, c.Group = p.ID.Topic, p.ID.Queue, p.ID.Group
-	c.From, c.To = p.ID.Offset, result.NextOffset
+	c.From, c.To, c.Mark = p.ID.Offset, result.NextOffset, result.Mark
 	if len(records) == 0 {
 		n.offsets.Pass(p.Position(), c.From, c.To)
 		return nil
@@ -212,14 +242,14 @@ func (n *Node) setCommit(result *PullResult, p *pull, batch *getmessage.Batch) e
 
 // committedOffset returns the offset that [Committed] selects.
 func (n *Node) committedOffset(ctx context.Context, r *PullRequest) (int64, error) {
-	p := offsets.Position{Topic: r.Topic, Group: r.Group, Queue: r.QueueID}
+	p := r.position()
 	if err := n.offsets.Await(ctx); err != nil {
 		return 0, err
 	}
 	if err := n.startGroup(ctx, r.Topic, r.Group, r.Start); err != nil {
 		return 0, err
 	}
-	n.join(ctx, r)
+	n.join(ctx, r, Committed)
 	if offset, found := n.offsets.Offset(p); found {
 		return offset, nil
 	}
@@ -230,6 +260,26 @@ func (n *Node) committedOffset(ctx context.Context, r *PullRequest) (int64, erro
 	return first, err
 }
 
+// place returns the offset that a request asks for, and its mark if that applies.
+func (r *PullRequest) place() (offset int64, _ positions.Mark) {
+	mark := positions.Sealed(r.Mark).Open()
+	isSeek := r.Offset != Committed && r.Offset != mark.Offset
+	if mark.IsZero() || isSeek || mark.Reader != r.position().Hash() {
+		return r.Offset, positions.Mark{}
+	}
+	return mark.Offset, mark
+}
+
+// needsGroup reports whether a request asks for the offset of its group.
+func (r *PullRequest) needsGroup() bool {
+	offset, _ := r.place()
+	return offset == Committed
+}
+
+func (r *PullRequest) position() offsets.Position {
+	return offsets.Position{Topic: r.Topic, Group: r.Group, Queue: r.QueueID}
+}
+
 func (r *PullRequest) reader() remote.Name {
 	return remote.Name{Group: r.Group, Topic: r.Topic, QueueID: r.QueueID}
 }
@@ -238,7 +288,7 @@ func (r *PullRequest) check() error {
 	if r.Offset < Committed {
 		return invalidError(fmt.Sprintf("offset %d is negative", r.Offset))
 	}
-	if r.Group != "" || r.Offset == Committed {
+	if r.Group != "" || r.needsGroup() {
 		if err := checkGroup(r.Group); err != nil {
 			return err
 		}

@@ -87,6 +87,7 @@ func TestLongPollEndsWithAResetAtAnyNode(t *testing.T) {
 				t.Errorf("after a reset at %s the answer is %+v", at.self().Name, p)
 			}
 			slave.hasOffset(2) // or else the next round would find the offset of this one
+			master.pull(2)
 		}
 	})
 }

@@ -79,31 +79,40 @@ func (n *Node) startOffset(ctx context.Context, topic string, queue int32, start
 
 // begin gives a group the offset of the first message of a queue, unless it has one. stays is that of firstOffset.
 func (n *Node) begin(ctx context.Context, p offsets.Position, stays bool) error {
-	return n.offsets.BeginAt(ctx, p, func() (int64, error) { return n.firstOffset(ctx, p.Topic, p.Queue, stays) })
+	return n.beginUpTo(ctx, p, stays, math.MaxInt64)
 }
 
-// join makes the group of a pull known to Retention.TrimConsumed before it reads. The group gets the offset that
-// [Committed] would select anyway.
-func (n *Node) join(ctx context.Context, r *PullRequest) {
+func (n *Node) beginUpTo(ctx context.Context, p offsets.Position, stays bool, atMost int64) error {
+	find := func() (int64, error) { return n.firstOffset(ctx, p.Topic, p.Queue, stays) }
+	return n.offsets.BeginAt(ctx, p, atMost, find)
+}
+
+// join makes the group of a pull at an offset known to Retention.TrimConsumed before it reads. The group gets the
+// offset that [Committed] would select anyway, or that of the pull if it is lower.
+func (n *Node) join(ctx context.Context, r *PullRequest, offset int64) {
 	if r.Group == "" || !n.offsets.IsTrimmed(r.Topic) || n.offsets.CheckStarted() != nil {
 		return
 	}
-	p := offsets.Position{Topic: r.Topic, Group: r.Group, Queue: r.QueueID}
-	if r.Offset != Committed && n.offsets.IsFormer(p) { // its consumer has to be moved first
+	p := r.position()
+	if offset != Committed && n.offsets.IsFormer(p) { // its consumer has to be moved first
 		return
 	}
 	if _, found := n.offsets.Offset(p); found {
 		return
 	}
-	_ = n.begin(ctx, p, r.Stay && n.router.Leads()) // the read or the first commit reports a failure
+	atMost := offset
+	if offset == Committed {
+		atMost = math.MaxInt64
+	}
+	_ = n.beginUpTo(ctx, p, r.Stay && n.router.Leads(), atMost) // the read or the first commit reports a failure
 	// A group without an offset may commit its first results from anywhere. The offset that it has got here is only
 	// meant to keep its messages, and must not make that commit fail. But if a fail-over may have lost the group
 	// together with its results, the refusal makes the consumer store them again.
 	if _, mayBeLost := n.offsets.Fallback(p); mayBeLost || !n.router.Leads() {
 		return
 	}
-	if first, found := n.offsets.Offset(p); found && first < r.Offset {
-		n.offsets.Pass(p, first, r.Offset)
+	if first, found := n.offsets.Offset(p); found && first < offset {
+		n.offsets.Pass(p, first, offset)
 	}
 }
 

@@ -93,6 +93,9 @@ var errNoAddress = errors.New("the table has no address of a node")
 // that the result names for the next one. If send fails, PullContext tries each other node once, and then returns all
 // errors. It stops when ctx ends, and after [ErrInvalid].
 //
+// Let send pass on the Mark of the request, whichever node it gets. A replaced master then refuses the pull, so the
+// table does not take it for the master, and a slave with old offsets does not move the consumer past a reset.
+//
 // send must return when its context ends. At the slave that the last result has named, that is after 5 s, however long
 // r.Wait is: a slave holds a long poll for only 2 s. At other nodes, send needs a timeout of its own. The context also
 // ends when send returns.

@@ -31,7 +31,7 @@ func (c nodeTable) Commit(key positions.Key, offset int64, mayAdd bool) (_ posit
 }
 
 // Advance implements [positions.Table].
-func (c nodeTable) Advance(key positions.Key, from, to int64) (_ positions.Outcome, at int64) {
+func (c nodeTable) Advance(key positions.Key, from positions.Mark, to int64) (_ positions.Outcome, at int64) {
 	k, queue := consumerIn(key), key.Queue
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -39,7 +39,13 @@ func (c nodeTable) Advance(key positions.Key, from, to int64) (_ positions.Outco
 	switch {
 	case s == nil:
 		return positions.Absent, 0
-	case s.offset < from || s.offset >= to || s.ignores(to):
+	case s.offset < from.Offset || s.offset >= to || s.ignores(to):
+		return positions.Overtaken, s.offset
+	}
+	// The consumer at another node may have followed a move since, so that the position no longer shows it.
+	read := positions.Claim{Mark: from}
+	read.Offset = to
+	if _, isOutdated := c.placeLocked(key, s, &read); isOutdated {
 		return positions.Overtaken, s.offset
 	}
 	return c.tryCommitLocked(k, queue, s, true, s.committed(to, c.epoch))
@@ -93,7 +99,7 @@ func (c *Consumers) commitMovedLocked(
 	case v == doubtful, s.pulls, isFirst, offset == s.offset:
 		return positions.Overtaken, s.offset
 	}
-	c.tellLocked(k, queue, s, exists)
+	c.tellLocked(k, queue, s, exists).wasRefused = true
 	return positions.Moved, s.offset
 }
 
@@ -120,7 +126,11 @@ func (c nodeTable) Propose(key positions.Key, from, to int64, isProven bool) (po
 
 // commitLocked gives a slot of findLocked its next position.
 func (c *Consumers) commitLocked(k consumer, queue int32, s *slot, exists bool, next position) {
-	next = c.stampedLocked(k, queue, s, exists, next)
+	c.storeLocked(k, queue, s, exists, c.stampedLocked(k, queue, s, exists, next))
+}
+
+// storeLocked is commitLocked for a position that has its stamp.
+func (c *Consumers) storeLocked(k consumer, queue int32, s *slot, exists bool, next position) {
 	if next.limit == unlimited {
 		s.forget()
 	}
@@ -167,42 +177,51 @@ func (c *Consumers) nextGenerationLocked(k consumer, queue int32, s *slot, exist
 func (c *Consumers) stampAfter(last int64) int64 { return max(c.now().UnixMilli(), last+1) }
 
 // Resume is called when a consumer reads a queue from an offset on. It returns the offset at which the consumer must
-// continue. That is another one, once, if the group was reset, as in RocketMQ. It is also another one if the consumer
-// has had records of an abandoned epoch or a deleted topic, until it has returned: clients commit their old offsets for
-// some more seconds.
+// continue. That is another one if the group was reset, or if the consumer has had records of an abandoned epoch or a
+// deleted topic. It stays so until the consumer has returned, because an answer can be lost, and clients commit their
+// old offsets for some more seconds.
 func (c *Consumers) Resume(topic, group string, queue int32, offset int64) int64 {
-	k := consumer{topic, group}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	return c.resumeLocked(consumer{topic, group}, queue, offset)
+}
+
+func (c *Consumers) resumeLocked(k consumer, queue int32, offset int64) int64 {
 	s, exists := c.readerLocked(k, queue)
 	if s == nil {
 		return offset
 	}
-	if s.pulls = true; !exists {
-		c.former[k] = former{c.former[k].stamp, true}
-	}
-	if s.limit == reset {
-		offset = s.offset
-	} else if s.ignores(offset) {
-		c.distrustLocked(k, queue, s, exists)
+	if offset != s.offset && s.ignores(offset) {
+		c.notePullLocked(k, queue, s, exists, false)
 		return s.offset
 	}
-	c.returnLocked(k, queue, s, exists)
+	c.notePullLocked(k, queue, s, exists, true)
 	return offset
 }
 
+// notePullLocked notes that the consumer of a slot of readerLocked pulls, and whether it is at a valid offset.
+func (c *Consumers) notePullLocked(k consumer, queue int32, s *slot, exists, hasReturned bool) {
+	if s.pulls = true; !exists {
+		c.former[k] = former{c.former[k].stamp, true}
+	}
+	if hasReturned {
+		c.returnLocked(k, queue, s, exists)
+	} else if s.limit != unlimited {
+		c.distrustLocked(k, queue, s, exists)
+	}
+}
+
 // Continue implements [positions.Table].
-func (c nodeTable) Continue(key positions.Key) (offset int64, found bool) {
+func (c nodeTable) Continue(key positions.Key) positions.Progress {
 	k, queue := consumerIn(key), key.Queue
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.getLocked(k, queue)
 	if s == nil {
-		return 0, false
+		return positions.Progress{}
 	}
-	s.pulls = true
-	c.returnLocked(k, queue, s, true)
-	return s.offset, true
+	c.notePullLocked(k, queue, s, true, true)
+	return s.progress(s.offset, true)
 }
 
 // Reading implements [positions.Table].

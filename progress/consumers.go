@@ -45,6 +45,7 @@ type Consumers struct {
 
 	epoch  int64            // guarded by mu
 	epochs int64            // calls of SetEpoch and NoteNewEpoch; guarded by mu
+	lossIn int64            // the last epoch of positions.Table.NoteLoss; guarded by mu
 	ends   EpochEndFunc     // guarded by mu
 	queues positions.Queues // nil unless the table belongs to a node; guarded by mu
 
@@ -98,12 +99,21 @@ func (c *Consumers) findLocked(k consumer, queue int32) (s *slot, exists bool) {
 	if s := c.getLocked(k, queue); s != nil {
 		return s, true
 	}
-	s = &slot{position: position{epoch: c.epoch, stamp: c.deletedLocked(k), limit: unlimited}}
-	s.generation = c.newGenerationLocked(k, queue)
+	s = &slot{position: c.firstPositionLocked(k, queue)}
 	if f, isFormer := c.formerLocked(k); isFormer {
-		s.limit, s.pulls, s.notes = replaced, f.pulls, c.absent[k.in(queue)]
+		s.pulls, s.notes = f.pulls, c.absent[k.in(queue)]
 	}
 	return s, false
+}
+
+// firstPositionLocked returns the position of a group without an offset.
+func (c *Consumers) firstPositionLocked(k consumer, queue int32) position {
+	p := position{epoch: c.epoch, stamp: c.deletedLocked(k), limit: unlimited}
+	p.generation = c.newGenerationLocked(k, queue)
+	if _, isFormer := c.formerLocked(k); isFormer {
+		p.limit = replaced
+	}
+	return p
 }
 
 // addLocked adds a slot of findLocked to the table.

@@ -76,8 +76,10 @@ func TestResetReachesConsumerAtSlave(t *testing.T) {
 	slave.Commit("orders", "g", 0, 1001)
 	offsetIs(t, master, 10)
 	offsetIs(t, slave, 10)
-	if to := slave.Resume("orders", "g", 0, 1001); to != 10 {
-		t.Error("the consumer continues at", to)
+	for _, offset := range []int64{1001, 1001, 20, 10} { // an answer can be lost
+		if to := slave.Resume("orders", "g", 0, offset); to != 10 {
+			t.Errorf("the consumer at %d continues at %d", offset, to)
+		}
 	}
 	if to := slave.Resume("orders", "g", 0, 20); to != 20 {
 		t.Error("the consumer is sent back again, to", to)

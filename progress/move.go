@@ -9,10 +9,11 @@ import (
 )
 
 // After a reset, a new epoch or a deletion, a consumer that goes on from its old offset would skip messages with its
-// next commit. A consumer that names its group in its reads shows where it is: see Consumers.Resume. Many do not, and a
-// commit is only a number. This file decides on their commits, by two things that a broker sees: requests for the
-// offset of the group, and reads without a group. Neither proves anything alone, because a monitor also asks for the
-// offset, and a reader may belong to another group.
+// next commit. A mark settles that (mark.go), and a consumer that names its group in its reads shows where it is
+// (Consumers.Resume). For the others a commit is only a number. This file decides on their commits, by two things that
+// a broker sees: requests for the offset of the group, and reads without a group. Neither proves anything alone,
+// because a monitor also asks for the offset, and a reader may belong to another group. These rules exist for programs
+// of earlier releases. They are guesses, so add no further case.
 
 // returnPeriod is the time after a move in which a running consumer shows itself by a read. Weak signs that the
 // consumer has returned count only afterwards.
@@ -31,6 +32,8 @@ type signs struct {
 	trail     *trail.Trail // from the first message that the consumer may lack; marked when its offset was given out
 	wasAsked  bool         // a caller has asked for the offset
 	isTrusted bool         // that caller was a consumer of the group
+	// wasRefused is set once a commit has failed for this move.
+	wasRefused bool
 }
 
 // moveID changes with each move, and so ends the signs of the one before.
@@ -125,9 +128,11 @@ func (c *Consumers) judgeLocked(k consumer, queue int32, s *slot, exists bool, o
 		return valid
 	case c.queues == nil:
 		return c.judgeByTimeLocked(s)
-	case offset < s.had: // the consumer has gone back
+	case offset < s.had && (isRead || m.wasRefused): // the consumer has gone back
 		return valid
-	case hasLoss, !isRead && m.trail.HasJump():
+	case hasLoss:
+		return stale
+	case !isRead && (m.trail.HasJump() || s.epoch < c.lossIn): // the question may have been that of a monitor
 		return stale
 	}
 	return c.judgeByTimeLocked(s)

@@ -157,6 +157,10 @@ func TestCommitsAfterALoss(t *testing.T) {
 			s.read(8, 12)
 			s.commit(12, positions.Moved)
 		},
+		"a monitor has asked before the commit of an early batch": func(s *scene, _ int64) {
+			s.ask()
+			s.commit(3, positions.Moved)
+		},
 		"another reader was first": func(s *scene, to int64) {
 			s.read(to, 12)
 			s.Offset("orders", "g", 0) // the node itself
@@ -210,6 +214,15 @@ func TestCommitsAfterAnEpochWithoutAKnownLoss(t *testing.T) {
 			s.commit(8, positions.Overtaken)
 			s.wait()
 			s.commit(9, positions.Taken)
+		},
+		"stale after a monitor's question, and an epoch that may have lost messages": func(s *scene) {
+			s.table().NoteLoss(s.epoch)
+			s.failOver(7) // one without a loss
+			s.ask()
+			s.wait()
+			s.commit(9, positions.Overtaken)
+			s.ask()
+			s.commit(9, positions.Moved)
 		},
 		"stale beside a monitor": func(s *scene) {
 			s.ask()

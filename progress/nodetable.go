@@ -33,6 +33,12 @@ func (c nodeTable) NoteNewEpoch() {
 	c.moves.Add(1)
 }
 
+func (c nodeTable) NoteLoss(epoch int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.lossIn = epoch
+}
+
 func (c nodeTable) ShowEpoch(epoch int64, ends func(topic string, queue int32, epoch int64) (int64, bool)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -111,6 +111,7 @@ type slot struct {
 	notes
 	pulls      bool  // its consumer calls Consumers.Resume
 	toldIn     int64 // the count of epochs at the last commit that a new epoch has overtaken
+	lowered    int64 // the stamp that a commit with a mark has last set
 	isRecorded bool  // the log has the position
 	isListed   bool  // in Consumers.unrecorded
 }

@@ -71,7 +71,7 @@ func (o *Offsets) Join(topic, group string, queue int32, readsAll bool) (offset 
 		return 0, false
 	}
 	p := nodeoffsets.Position{Topic: topic, Group: group, Queue: queue}
-	_ = o.table.BeginAt(o.ctx, p, func() (int64, error) { // after a failure the group has no progress
+	_ = o.table.BeginAt(o.ctx, p, math.MaxInt64, func() (int64, error) { // after a failure it has no progress
 		first, _, err := o.ReadableFrom(topic, queue, 0)
 		return first, err
 	})

@@ -63,14 +63,14 @@ func (h History) ForkFrom(other History) Fork {
 	}
 	for i, e := range slices.Backward(other) {
 		if j := slices.Index(h, e); j >= 0 {
-			return Fork{e.Number, min(other.end(i), h.end(j))}
+			return Fork{e.Number, min(other.End(i), h.End(j))}
 		}
 	}
 	return Fork{0, h[0].Start}
 }
 
-// end returns the physical offset at which the epoch at an index ends.
-func (h History) end(i int) int64 {
+// End returns the physical offset at which the epoch at an index ends.
+func (h History) End(i int) int64 {
 	if i+1 < len(h) {
 		return h[i+1].Start
 	}

@@ -83,6 +83,19 @@ type Queues interface {
 	LacksEnd(epoch int64) bool
 }
 
+// Claim is a mark, with what the log knows about its history. The zero value is none.
+type Claim struct {
+	Mark
+	IsForeign bool // the log cannot tell what is left of that history, so only the offset of the group counts
+}
+
+// Progress is the offset at which a consumer continues, with the generation and the stamp of its group.
+type Progress struct {
+	Offset, Generation, Stamp int64
+	Exists                    bool // the group has an offset
+	HasReturned               bool // this read has ended a reset, or the move after a deletion
+}
+
 // Outcome is the result of a commit.
 type Outcome uint8
 
@@ -126,6 +139,8 @@ type Table[File any] interface {
 	// NoteNewEpoch is called when the log has got a new epoch, which it may still hide. The earlier reads and requests
 	// for offsets may concern other messages, so they no longer make a commit count.
 	NoteNewEpoch()
+	// NoteLoss is called for an epoch before which the log may have lost messages that consumers have read.
+	NoteLoss(epoch int64)
 	// ShowEpoch is progress.Consumers.SetEpoch without NoteNewEpoch, for the epoch in which the visible log ends.
 	ShowEpoch(epoch int64, ends func(topic string, queue int32, epoch int64) (offset int64, ok bool))
 	// File returns the table as the content of a file.
@@ -141,10 +156,17 @@ type Table[File any] interface {
 
 	// Commit is progress.Consumers.Commit. It also returns the offset of the group, or for Beyond the end of the queue.
 	Commit(k Key, offset int64, mayAdd bool) (_ Outcome, at int64)
-	// Advance is Commit for a batch that was read at from. It is Overtaken unless the group is still within that batch.
-	Advance(k Key, from, to int64) (_ Outcome, at int64)
-	// Continue is progress.Consumers.Resume for a consumer that reads at the offset of its group, which it returns.
-	Continue(k Key) (offset int64, found bool)
+	// CommitMarked is Commit for the offset of a claim. It is Moved if the mark is outdated, and never Overtaken.
+	CommitMarked(k Key, m Claim, mayAdd bool) (_ Outcome, at int64)
+	// Check returns Moved for an outdated mark, with the offset to continue at, and else Taken. It changes nothing.
+	Check(k Key, m Claim) (_ Outcome, at int64)
+	// Pull is progress.Consumers.Resume. Unless the claim is zero, it has the offset, and decides where the consumer is.
+	Pull(k Key, offset int64, m Claim) Progress
+	// Advance is Commit for a batch that was read with a mark. It is Overtaken if that is outdated, or if the group is
+	// no longer within the batch.
+	Advance(k Key, from Mark, to int64) (_ Outcome, at int64)
+	// Continue is Pull for a consumer that reads at the offset of its group.
+	Continue(k Key) Progress
 	// Begin gives a group whose consumer pulls an offset, if it has none.
 	Begin(k Key, offset int64)
 	// BeginAll is Begin for several queues of one group and topic. It adds all entries if the group has no offset in

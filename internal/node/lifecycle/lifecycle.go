@@ -142,7 +142,8 @@ func (n *Node) start(recovered int64) {
 	n.router = router.New(router.Options{
 		Name: o.Replication.Name, ClientAddress: o.ClientAddress,
 		Zone: o.Zone, NoSlaveRead: o.NoSlaveRead, Rules: o.Rules, Brokers: o.Brokers, IsUnreplicated: !o.hasOthers(),
-		Store: n.store, Replication: n.replication, Offsets: n.offsets, Logger: o.Logger,
+		HasLease: o.Replication.Lease != nil,
+		Store:    n.store, Replication: n.replication, Offsets: n.offsets, Logger: o.Logger,
 	})
 	if n.store.Role() == getmessage.Master {
 		n.offsets.Limit() // otherwise once it accepts messages

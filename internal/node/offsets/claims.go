@@ -45,18 +45,20 @@ func (t *Table) Claim(topic, group string, w *topicwatch.Watcher) (release func(
 // A loop takes the lock of the table twice for a batch, in Continue and Advance. All loops share that lock, and wake at
 // the same time: BenchmarkConsumeTail measures what further steps cost.
 
-// Continue returns the offset of a position, and notes that its loop reads there.
-func (t *Table) Continue(p Position) (offset int64, found bool) {
+// Continue returns a mark without a Reader for the offset of a position, and notes that its loop reads there.
+func (t *Table) Continue(p Position) (_ positions.Mark, found bool) {
 	t.Current()
-	return t.positions.Continue(p)
+	shown := t.shownEpoch()
+	at := t.positions.Continue(p)
+	return markAt(shown, at), at.Exists
 }
 
 // Resets returns a number that grows with each reset of any group. It takes no lock, unlike [Table.IsReset].
 func (t *Table) Resets() int64 { return t.claims.resets.Load() }
 
-// Advance commits the end of a batch that a loop has read at from, unless the group was moved out of that batch,
-// or the queue has lost it. It reports whether the group is at the end now.
-func (t *Table) Advance(p Position, from, to int64) (isThere bool, err error) {
+// Advance commits the end of a batch that a loop has read with a mark of [Table.Continue], unless the group was moved
+// since, or the queue has lost the batch. It reports whether the group is at the end now.
+func (t *Table) Advance(p Position, from positions.Mark, to int64) (isThere bool, err error) {
 	if err := t.CheckStarted(); err != nil {
 		return false, err
 	}

@@ -1,6 +1,10 @@
 package offsets
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/warmlog/warmlog/internal/files/positions"
+)
 
 // deletingLog is a log whose queue is deleted when a commit looks for its end.
 type deletingLog struct {
@@ -23,7 +27,7 @@ func (l *deletingLog) EndBelow(_ string, _ int32, offset int64) (int64, bool) {
 
 func TestCommitThatADeletionOvertakesIsNoError(t *testing.T) {
 	advance := func(table *Table) error {
-		isThere, err := table.Advance(billing, 5, 7)
+		isThere, err := table.Advance(billing, positions.Mark{Offset: 5, Epoch: table.epoch.Load()}, 7)
 		if isThere {
 			t.Error("the group is at the end of the deleted batch")
 		}

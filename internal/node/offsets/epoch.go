@@ -26,7 +26,8 @@ type followed struct {
 	rewind  *rewinds.Rewind // a later one can be a deletion, whose record the table must apply before the next commit
 	// shown is the epoch in which the visible log ends, and so that of the commits. It is an earlier one than the last
 	// while a slave still copies, or a new master hides the end of its log.
-	shown positions.Epoch
+	shown   positions.Epoch
+	shownID uint64 // its hash, which each pull needs
 }
 
 // isEntered reports whether consumers see the last epoch.
@@ -104,6 +105,10 @@ func (t *Table) shown(h positions.History) positions.Epoch {
 func (t *Table) followLocked(ctx context.Context) error {
 	next := followed{history: t.log.History(), term: t.log.Term(), rewind: t.log.LastRewind()}
 	next.shown = t.shown(next.history)
+	next.shownID = next.shown.Hash()
+	if t.log.MayFollowLoss() {
+		t.positions.NoteLoss(next.history.Last().Number)
+	}
 	last := t.followed.Load()
 	isShownAnew := last == nil || last.shown != next.shown
 	if !isShownAnew && last.term == next.term && last.history.EndsLike(next.history) {

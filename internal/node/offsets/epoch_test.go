@@ -39,7 +39,7 @@ func TestForkBelowTheLogLetsNoGroupSkipMessages(t *testing.T) {
 			}
 			must(t, former.Merge("master", master.Encode()))
 			for _, table := range []*Table{master, former} {
-				if next, _ := table.Resume(billing, 100); next != 10 {
+				if next := resume(table, 100); next != 10 {
 					t.Errorf("a running consumer continues at %d", next)
 				}
 			}
@@ -78,7 +78,7 @@ func TestCommitDuringAStartOverLetsNoGroupSkipMessages(t *testing.T) {
 	table := load(t, t.TempDir(), log)
 	must(t, table.Commit(billing, 100))
 	log.epochStarts, log.first, log.visible = []int64{0, 10, 32}, 200, 300
-	if next, _ := table.Resume(billing, 100); next != 0 {
+	if next := resume(table, 100); next != 0 {
 		t.Errorf("a running consumer continues at %d", next)
 	}
 }

@@ -9,7 +9,7 @@ func TestDeletionCountsOnlyFromThePresentEpoch(t *testing.T) {
 	next.Current().Commit(billing.Topic, billing.Group, billing.Queue, 7)
 	must(t, old.Merge("next", next.Encode()))
 	old.Current().DeleteTopic(billing.Topic)
-	old.Resume(billing, 0)
+	resume(old, 0)
 	old.Current().Commit(billing.Topic, billing.Group, billing.Queue, 9) // in a new topic of that name
 
 	must(t, next.Merge("old", old.Encode()))

@@ -106,6 +106,9 @@ func (t *Table) propose(p Position, c parts.Commit) (positions.Entry, error) {
 	}
 	verifiedIn := t.log.Generation(p.Topic, p.Queue, 0)
 	isProven, err := c.Verify()
+	if err := t.checkMark(p, &c.Mark, c.To); err != nil {
+		return positions.Entry{}, err
+	}
 	next, outcome := t.positions.Propose(p, t.origin(p, c), c.To, isProven)
 	if errors.Is(err, warmlog.ErrMoved) || verifiedIn != t.log.Generation(p.Topic, p.Queue, 0) {
 		next.Offset, _ = t.Offset(p)

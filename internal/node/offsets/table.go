@@ -16,10 +16,11 @@
 // Crash: plain commits since the last save are lost, and their messages are delivered again. The file is never on disk
 // before the records that it includes, and no segment is deleted before the file has its records.
 //
-// After a reset, a fail-over or a deletion has moved a group, a commit counts only once its consumer has shown that it
-// knows of the move. Otherwise it would skip messages. Package progress applies that rule in commit.go and move.go, and
-// merges tables in merge.go. In this package:
+// After a reset, a fail-over or a deletion has moved a group, a commit counts only if its consumer knows of the move.
+// Otherwise it would skip messages. The consumer's mark shows that. Package progress applies the rule in mark.go,
+// guesses for consumers without marks in commit.go and move.go, and merges tables in merge.go. In this package:
 //
+//   - marks.go makes marks, and compares them with the history of the log.
 //   - exchange.go merges the tables of other nodes, after epoch.go has fitted them to this log. Epochs are compared by
 //     their IDs, because two masters can have used the same number.
 //   - durable.go writes records of commits, and replay.go reads them.
@@ -39,6 +40,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -118,6 +120,9 @@ type Table struct {
 	// Admit can refuse a new position of some bytes, for a table of a size. It is called without a lock, and must be
 	// set before Attach. nil: only Options.MaxBytes applies.
 	Admit func(p Position, bytes, size int) error
+	// IsCurrent reports whether this master may decide on a mark of an epoch that its log lacks. It is called without a
+	// lock, and must be set before the first pull.
+	IsCurrent func(epoch int64) bool
 
 	sizeMu sync.Mutex
 	size   size // guarded by sizeMu
@@ -193,13 +198,24 @@ func (t *Table) Commit(p Position, offset int64) error {
 		return err
 	}
 	t.Current()
+	return t.commit(p, offset, nil)
+}
+
+// commit stores an offset. claim has the same one, or is nil for a consumer without a mark.
+func (t *Table) commit(p Position, offset int64, claim *positions.Claim) error {
+	try := func(mayAdd bool) (positions.Outcome, int64) {
+		if claim != nil {
+			return t.positions.CommitMarked(p, *claim, mayAdd)
+		}
+		return t.positions.Commit(p, offset, mayAdd)
+	}
 	isSetback := t.isSetback(p, offset)
-	outcome, at := t.positions.Commit(p, offset, false)
+	outcome, at := try(false)
 	if outcome == positions.Absent {
 		if err := t.Reserve(p); err != nil {
 			return err
 		}
-		outcome, at = t.positions.Commit(p, offset, true)
+		outcome, at = try(true)
 	}
 	if isSetback && outcome == positions.Taken {
 		t.secure(t.ctx, p)
@@ -257,16 +273,17 @@ func (t *Table) Reset(p Position, offset int64) error {
 // Begin gives a group the offset of a queue's first message if it has none. Retention and a later master then know of
 // the group before its first commit.
 func (t *Table) Begin(p Position, first int64) error {
-	return t.BeginAt(t.ctx, p, func() (int64, error) { return first, nil })
+	return t.BeginAt(t.ctx, p, math.MaxInt64, func() (int64, error) { return first, nil })
 }
 
 // BeginAt is [Table.Begin] with a function that finds the offset. Retention.TrimConsumed does not pass its result.
-func (t *Table) BeginAt(ctx context.Context, p Position, find func() (int64, error)) error {
+// atMost is the offset of a consumer that already reads, so that the messages which it lacks do not count as consumed.
+func (t *Table) BeginAt(ctx context.Context, p Position, atMost int64, find func() (int64, error)) error {
 	if t.Current(); t.contains(p) {
 		return nil
 	}
 	isSetback, isNew := t.isSetback(p, 0), !t.consumers.HasProgress(p.Topic, p.Group)
-	if err := t.begin(ctx, p, find); err != nil {
+	if err := t.begin(ctx, p, atMost, find); err != nil {
 		return err
 	}
 	if isNew { // a node that knows the group in one queue lets it read the others from their first messages
@@ -278,7 +295,7 @@ func (t *Table) BeginAt(ctx context.Context, p Position, find func() (int64, err
 	return nil
 }
 
-func (t *Table) begin(ctx context.Context, p Position, find func() (int64, error)) error {
+func (t *Table) begin(ctx context.Context, p Position, atMost int64, find func() (int64, error)) error {
 	release := t.holdTrims(ctx, p.Topic)
 	defer release()
 	first, err := find()
@@ -288,7 +305,7 @@ func (t *Table) begin(ctx context.Context, p Position, find func() (int64, error
 	if err := t.Reserve(p); err != nil {
 		return err
 	}
-	t.positions.Begin(p, max(first, t.fence.First(p.Topic, p.Queue)))
+	t.positions.Begin(p, min(max(first, t.fence.First(p.Topic, p.Queue)), atMost))
 	return nil
 }
 
@@ -299,19 +316,6 @@ func (t *Table) IsFormer(p Position) bool { return t.positions.IsFormer(p.Topic,
 // mayReturn reports whether the table has room for the offset that a former group gets by reading at an offset.
 func (t *Table) mayReturn(p Position, offset int64) bool {
 	return offset > 0 || !t.IsFormer(p) || t.Reserve(p) == nil
-}
-
-// Resume returns the offset at which a consumer continues that pulls at an offset: see [progress.Consumers.Resume].
-// epochs is [Table.Epochs] before that check.
-func (t *Table) Resume(p Position, offset int64) (next, epochs int64) {
-	if epochs = t.Epochs(); !t.mayReturn(p, offset) {
-		return offset, epochs
-	}
-	next = t.consumers.Resume(p.Topic, p.Group, p.Queue, offset)
-	if next != offset {
-		t.options.Urgent() // the other nodes must not move the consumer again
-	}
-	return next, epochs
 }
 
 // CheckStarted returns replication.ErrStarting while a starting master does not accept commits.

@@ -33,6 +33,7 @@ type fakeLog struct {
 }
 
 func (l *fakeLog) IsMaster() bool                 { return l.master }
+func (l *fakeLog) MayFollowLoss() bool            { return len(l.epochStarts) > 1 }
 func (l *fakeLog) AcceptedFrom() int64            { return l.acceptedFrom * recordBytes }
 func (l *fakeLog) Bounds() (int64, int64)         { return l.first * recordBytes, l.visible * recordBytes }
 func (l *fakeLog) End() int64                     { return l.visible * recordBytes }
@@ -123,7 +124,7 @@ func TestNewEpochReducesAnOffsetOnceConsumersSeeIt(t *testing.T) {
 	offsetIs(t, table, 100) // the end of the queue in the first epoch is not known yet
 	log.visible = 150
 	offsetIs(t, table, 32)
-	if next, _ := table.Resume(billing, 100); next != 32 {
+	if next := resume(table, 100); next != 32 {
 		t.Errorf("a running consumer continues at %d", next)
 	}
 }
@@ -154,7 +155,7 @@ func TestStartingMasterMovesOffsetsOfLostMessagesBack(t *testing.T) {
 	}
 	table.Limit()
 	offsetIs(t, load(t, dir, log), 60) // saved at once
-	if next, _ := table.Resume(billing, 110); next != 60 {
+	if next := resume(table, 110); next != 60 {
 		t.Errorf("a running consumer continues at %d", next)
 	}
 }
@@ -190,9 +191,11 @@ func TestSlaveAgreesOnceItKnowsThatAResetWasApplied(t *testing.T) {
 			t.Error("the slave agrees before it has received the reset")
 		}
 		exchangeAndExpect("while the reset is pending", false)
-		master.Resume(billing, 100)
-		exchangeAndExpect("after the move", true)
-		if next, _ := slave.Resume(billing, 32); next != 32 {
+		resume(master, 100)
+		exchangeAndExpect("after the move", false)
+		resume(master, resume(master, 100))
+		exchangeAndExpect("after the return", true)
+		if next := resume(slave, 32); next != 32 {
 			t.Errorf("the slave moves the consumer to %d", next)
 		}
 	}
@@ -214,7 +217,7 @@ func TestNodeAgreesOnceItHasReportedThePositionInTheNewEpoch(t *testing.T) {
 	must(t, there.Merge("here", here.Encode()))
 	expect("in the first epoch", true)
 	log.epochStarts = append(log.epochStarts, 20)
-	here.Resume(billing, 20)
+	resume(here, 20)
 	expect("before it has reported the position", false)
 	must(t, here.Merge("there", there.Encode()))
 	expect("with the position of the first epoch", false)
@@ -247,4 +250,10 @@ func TestClosedTableWritesNoFile(t *testing.T) {
 		}
 	}
 	offsetIs(t, load(t, dir, &fakeLog{}), 5)
+}
+
+// resume returns where the consumer of billing continues that pulls at an offset, without a mark.
+func resume(table *Table, offset int64) int64 {
+	at, _ := table.Resume(billing, offset, new(positions.Mark))
+	return at.Mark.Offset
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/generation"
+	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/routing"
 )
@@ -23,9 +24,16 @@ type Pull struct {
 	Stays    bool          // the consumer does not follow suggestions
 	Deadline time.Time     // of the long poll; zero: none. At a slave the router shortens it.
 
+	// Mark belongs to the offset of Request. The owner sets it if the consumer has one. Afterwards it describes what
+	// this node knew before the read, and has a Reader only in that case.
+	Mark positions.Mark
+	// IsUnknown is set if this node cannot judge the mark. The owner must refuse the pull instead of reading.
+	IsUnknown bool
+
 	Waited bool // a long poll has ended
 	Moved  bool // the consumer must continue at another offset than it has requested
-	// Outdated is set by the owner if the consumer's filter has changed during the long poll. It must pull again.
+	// Outdated is set if the consumer must pull again: by the owner if its filter has changed during the long poll, and
+	// by the router if the epoch has changed during the read.
 	Outdated bool
 
 	epochs   int64     // of the table of offsets when the offset was checked
@@ -41,9 +49,14 @@ func (p *Pull) Position() offsets.Position {
 func (r *Router) Resume(p *Pull) {
 	generation.SetOwnRead(&p.Request)
 	generation.SetMovable(&p.Request, !p.Stays)
-	next, epochs := r.options.Offsets.Resume(p.Position(), p.Request.Offset)
-	if p.epochs = epochs; next != p.Request.Offset {
-		p.Request.Offset = next
+	p.Mark.Offset = p.Request.Offset
+	at, err := r.options.Offsets.Resume(p.Position(), p.Request.Offset, &p.Mark)
+	if p.epochs, p.IsUnknown = at.Epochs, err != nil; p.IsUnknown {
+		return
+	}
+	at.Mark.Reader = p.Mark.Reader
+	if p.Mark = at.Mark; p.Mark.Offset != p.Request.Offset {
+		p.Request.Offset = p.Mark.Offset
 		p.Moved = true
 	}
 }
@@ -52,7 +65,7 @@ func (r *Router) Resume(p *Pull) {
 func (r *Router) Wake(p *Pull, w getmessage.Woken) {
 	p.Waited = true
 	r.Resume(p) // before messages of a new epoch are passed over
-	if !p.Outdated && !p.Moved && (w.Cause == getmessage.Arrived || w.Cause == getmessage.TimedOut) {
+	if !p.Outdated && !p.Moved && !p.IsUnknown && (w.Cause == getmessage.Arrived || w.Cause == getmessage.TimedOut) {
 		p.Request.Offset = w.Offset
 	}
 }
@@ -140,8 +153,9 @@ func (r *Router) Decide(p *Pull, batch *getmessage.Batch) Verdict {
 // statusOf returns the status of a batch for the rules. If the consumer was moved or its filter has changed, the batch
 // does not count, and statusOf sets its NextOffset to where the consumer pulls again.
 func (r *Router) statusOf(p *Pull, batch *getmessage.Batch) routing.Status {
-	if !p.Moved && p.epochs != r.options.Offsets.Epochs() { // the batch may contain messages of the new epoch
+	if !p.Moved && p.epochs != r.options.Offsets.Epochs() { // the batch may contain messages of either epoch
 		r.Resume(p)
+		p.Outdated = true
 	}
 	switch {
 	case p.Moved:

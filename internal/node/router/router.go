@@ -12,6 +12,7 @@
 // # Files
 //
 //	pull.go                     the steps of a pull, and the input of the rules
+//	marks.go                    what a node may conclude from the mark of a consumer
 //	peers.go                    what the other nodes report about themselves
 //	detours.go, refusals.go     consumers that a slave could not serve
 //	expired.go                  which node serves a pull below the master's log
@@ -59,6 +60,7 @@ type Options struct {
 	Brokers func(group string) routing.Group
 	// IsUnreplicated is set if the node has no option by which it can be connected with another one.
 	IsUnreplicated bool
+	HasLease       bool
 
 	Store       *warmlog.Store
 	Replication *replication.Node
@@ -83,6 +85,7 @@ type Router struct {
 	others     directory
 	detours    detours
 	expiries   expiries
+	doubt      doubt
 	verdicts   *verdicts
 	announcing sync.Mutex // held by announce, so that an older Info cannot replace a newer one
 
@@ -103,6 +106,7 @@ func New(o Options) *Router {
 		return all
 	})
 	r.sources = r.parts.Queues.Sources()
+	o.Offsets.IsCurrent = r.isCurrent
 	r.sources.Join(groupView{r})
 	r.SetSlaveRead(!o.NoSlaveRead)
 	r.parts.Fetched.SetSource(&source{r: r, slaves: map[string]*supplyState{}})

@@ -5,6 +5,7 @@ import (
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/generation"
+	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/store/retention"
 	"github.com/warmlog/warmlog/message"
 )
@@ -34,6 +35,7 @@ type Commit struct {
 	Topic, Group string
 	Queue        int32
 	From, To     int64
+	Mark         positions.Mark
 	// Fault is nil unless the offsets are invalid. The refusal then also tells where the group is, so that a consumer
 	// that has made the commit of its first pull or of a moved one by hand gets on.
 	Fault error

@@ -1,0 +1,77 @@
+package node_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/warmlog/warmlog/internal/testing/bubble"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
+	"github.com/warmlog/warmlog/node"
+)
+
+func TestPullCountsACorruptRecordAsLost(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		m := newMember(t, "a", smallSegments).open()
+		m.fill("old", 10)
+		m.corrupt(4)
+		m.close()
+		waitfor.Call(t, "the master", m.open().Ready)
+		var got, lost int64
+		for last := (pulled{}); last.NextOffset < 10; {
+			last = m.mustPull(requestAfter(last))
+			got, lost = got+int64(len(last.offsets)), lost+last.Lost
+		}
+		if got != 9 || lost != 1 {
+			t.Errorf("the consumer gets %d messages, and %d are lost", got, lost)
+		}
+	})
+}
+
+// In each row, a slave that is cut off has the group at 10. The master has it at 50, and has trimmed below 60.
+func TestPullReportsOnlyTheLossOfMessagesThatTheGroupMayNeed(t *testing.T) {
+	type row struct {
+		request func(slave *member) node.PullRequest
+		want    int64
+	}
+	bubble.Each(t, map[string]row{
+		"old offset": {func(slave *member) node.PullRequest { return requestAfter(slave.pullTo(20)) }, 10},
+		"reset at the slave": {func(slave *member) node.PullRequest {
+			time.Sleep(time.Second)
+			storetest.Must(slave.t, slave.Reset(topic, group, 0, 5))
+			return requestAfter(slave.pullTo(20))
+		}, 40},
+		"no mark, so perhaps a reset": {func(*member) node.PullRequest {
+			return node.PullRequest{Topic: topic, Group: group, Offset: 20}
+		}, 40},
+	}, func(t *testing.T, r row) {
+		master, slave := openPair(t)
+		master.put(0, "old", 70)
+		master.commit(10)
+		slave.follows(master)
+		slave.hasOffset(10)
+		separate(master, slave)
+		master.commit(50)
+		storetest.Must(t, master.Trim(t.Context(), topic, 0, 60))
+		if p := master.mustPull(r.request(slave)); !p.Moved || p.NextOffset != 60 || p.Lost != r.want {
+			t.Errorf("the pull gets %+v, want %d lost messages", p, r.want)
+		}
+	})
+}
+
+func TestLoneMasterReportsNoCommittedMessageAsLost(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		m := newMember(t, "a", trimsConsumed).open()
+		m.put(0, "old", 12)
+		m.commit(8)
+		m.retainsFrom(8)
+		if p := m.pull(3); !p.Moved || p.NextOffset != 8 || p.Lost != 0 {
+			t.Errorf("the pull of the group gets %+v", p)
+		}
+		for range 2 { // the first offset of a group does not show that it has consumed the messages before
+			if p := m.mustPull(node.PullRequest{Topic: topic, Group: "unknown", Offset: 3}); p.Lost != 5 {
+				t.Errorf("the pull of an unknown group gets %+v", p)
+			}
+		}
+	})
+}
