@@ -72,7 +72,8 @@ type consumer struct {
 	next    node.Next // that this node has named
 }
 
-// consumeBatch pulls messages, prints them, and commits them at the node that has sent them.
+// consumeBatch pulls messages, prints them, and commits them at the node that has sent them. If the group was
+// moved in between, the commit fails, and the next pull tells where to continue.
 func (c *consumer) consumeBatch(ctx context.Context) error {
 	var answer pullAnswer
 	pullAt := func(ctx context.Context, address string) (node.PullResult, error) {
@@ -89,6 +90,7 @@ func (c *consumer) consumeBatch(ctx context.Context) error {
 	}
 	c.print(answer)
 	c.query.Set("offset", fmt.Sprint(answer.NextOffset))
+	c.query.Set("mark", fmt.Sprint(answer.Mark))
 	if len(answer.Messages) == 0 {
 		return nil
 	}

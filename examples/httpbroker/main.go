@@ -7,12 +7,14 @@
 //
 // Without -ha and -master, a node runs alone. Each topic has one queue. The routes are:
 //
-//	POST /append?topic=T                           append the body; a slave answers 421 and names its master
-//	GET  /pull?topic=T&group=G[&offset=N][&wait=S] read from an offset, by default the group's; wait S seconds at most
-//	POST /commit?topic=T&group=G&offset=N          store that the group has consumed all messages below N
-//	POST /reset?topic=T&group=G&offset=N           move the group and its running consumer to N
-//	POST /promote[?force=1]                        make this node the master
-//	GET  /status                                   role, epoch and replication
+//	POST /append?topic=T                    append the body; a slave answers 421 and names its master
+//	GET  /pull?topic=T&group=G[&wait=S]     read from the offset of the group; wait S seconds at most
+//	GET  /pull?…&offset=N[&mark=M]          read from an offset, such as the nextOffset and mark of the last answer
+//	POST /commit?topic=T&group=G&offset=N   store that the group has consumed all messages below N
+//	POST /commit?…&mark=M                   the same, but answer 409 if the group was moved since that pull
+//	POST /reset?topic=T&group=G&offset=N    move the group and its running consumer to N
+//	POST /promote[?force=1]                 make this node the master
+//	GET  /status                            role, epoch and replication
 //
 // The broker has no authentication and no TLS. Each client that reaches it can read, write and promote, so it listens
 // on the loopback interface by default.

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"encoding"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/node"
 )
 
@@ -58,6 +60,8 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		_ = json.NewEncoder(w).Encode(notMaster) // it fails only if the client is gone
 	case errors.As(err, &tooLarge):
 		http.Error(w, err.Error(), http.StatusRequestEntityTooLarge)
+	case errors.Is(err, warmlog.ErrMoved):
+		http.Error(w, err.Error(), http.StatusConflict)
 	case errors.Is(err, errBadRequest), errors.Is(err, node.ErrInvalid):
 		http.Error(w, err.Error(), http.StatusBadRequest)
 	default:
@@ -81,6 +85,11 @@ func (q query) number(name string, fallback, limit int64) (int64, error) {
 		return fallback, nil
 	}
 	return q.requiredNumber(name, limit)
+}
+
+// decode sets a value from a parameter. A missing one is the empty text.
+func (q query) decode(name string, value encoding.TextUnmarshaler) error {
+	return value.UnmarshalText([]byte(q.Get(name)))
 }
 
 // httpClient gives up on a node that hangs, so that the request can go to another one.
@@ -107,7 +116,7 @@ func call(ctx context.Context, method, address, path string, q url.Values, body 
 		return nil, &notMaster
 	}
 	err = fmt.Errorf("%s answers %d %.500q", address, response.StatusCode, bytes.TrimSpace(answer))
-	if response.StatusCode < http.StatusInternalServerError {
+	if response.StatusCode < http.StatusInternalServerError && response.StatusCode != http.StatusConflict {
 		return nil, fmt.Errorf("%w: %w", errBadRequest, err)
 	}
 	return nil, err

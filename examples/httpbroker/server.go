@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
@@ -101,11 +102,12 @@ func (b broker) append(w http.ResponseWriter, r *http.Request, q query) error {
 func (b broker) pull(w http.ResponseWriter, r *http.Request, q query) error {
 	offset, offsetErr := q.number("offset", node.Committed, maxOffset)
 	seconds, waitErr := q.number("wait", 0, int64(maxWait.Seconds()))
-	if err := errors.Join(offsetErr, waitErr); err != nil {
+	var mark warmlog.Mark
+	if err := errors.Join(offsetErr, waitErr, q.decode("mark", &mark)); err != nil {
 		return err
 	}
 	wait := time.Duration(seconds) * time.Second
-	request := node.PullRequest{Topic: q.Get("topic"), Group: q.Get("group"), Offset: offset, Wait: wait}
+	request := node.PullRequest{Topic: q.Get("topic"), Group: q.Get("group"), Offset: offset, Mark: mark, Wait: wait}
 	var batch getmessage.Batch
 	defer batch.Release()
 	result, err := b.node.Pull(r.Context(), request, &batch)
@@ -124,11 +126,12 @@ func (b broker) pull(w http.ResponseWriter, r *http.Request, q query) error {
 }
 
 func (b broker) commit(_ http.ResponseWriter, _ *http.Request, q query) error {
-	offset, err := q.requiredNumber("offset", maxOffset)
-	if err != nil {
+	offset, offsetErr := q.requiredNumber("offset", maxOffset)
+	var mark warmlog.Mark
+	if err := errors.Join(offsetErr, q.decode("mark", &mark)); err != nil {
 		return err
 	}
-	return b.node.Commit(q.Get("topic"), q.Get("group"), 0, offset)
+	return b.node.CommitMarked(q.Get("topic"), q.Get("group"), 0, offset, mark)
 }
 
 func (b broker) reset(_ http.ResponseWriter, _ *http.Request, q query) error {

@@ -30,6 +30,8 @@ var (
 	approximate = regexp.MustCompile(`about [1-9]\d*`)
 	// elected is the winner of an election between two slaves. It stands for the other one, too.
 	elected = regexp.MustCompile(`^[bc] accepts`)
+	// markEnd is the part of a mark after its offset, which includes the random ID of an epoch.
+	markEnd = regexp.MustCompile(`^(mark=\d+)\.\S+`)
 )
 
 // The test follows the page as its reader does: it adds each block of Go code to the program, types each command, and
@@ -198,5 +200,6 @@ func (sh *shell) run(t *testing.T, command string, want []string) (unexpected er
 
 // withoutChance replaces the parts of a line that differ between runs.
 func withoutChance(line string) string {
+	line = markEnd.ReplaceAllString(line, "$1")
 	return elected.ReplaceAllString(approximate.ReplaceAllString(line, "about N"), "a slave accepts")
 }
