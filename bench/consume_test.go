@@ -48,11 +48,12 @@ func BenchmarkCommitMarked(b *testing.B) {
 	var batch getmessage.Batch
 	defer batch.Release()
 	var result node.PullResult
+	atEnd := node.PullRequest{Topic: topic, Group: "readers", Offset: messages}
 	b.ReportAllocs()
 	for i := int64(0); b.Loop(); i++ {
 		if i%messages == 0 { // each return to the first message is a seek
 			var err error
-			result, err = n.Pull(b.Context(), node.PullRequest{Topic: topic, Group: "readers", Offset: messages}, &batch)
+			result, err = n.Pull(b.Context(), atEnd, &batch)
 			check(b, err)
 		}
 		check(b, n.CommitMarked(topic, "readers", 0, 1+i%messages, result.Mark))

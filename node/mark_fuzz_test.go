@@ -25,7 +25,8 @@ func TestMarkSurvivesJSONAndGob(t *testing.T) {
 			text, err := json.Marshal(sent)
 			storetest.Must(t, errors.Join(err, json.Unmarshal(text, &fromJSON)))
 			var stream bytes.Buffer
-			storetest.Must(t, errors.Join(gob.NewEncoder(&stream).Encode(sent), gob.NewDecoder(&stream).Decode(&fromGob)))
+			storetest.Must(t, gob.NewEncoder(&stream).Encode(sent))
+			storetest.Must(t, gob.NewDecoder(&stream).Decode(&fromGob))
 			if fromJSON != sent || fromGob != sent {
 				t.Errorf("%+v arrives as %+v and %+v", sent, fromJSON, fromGob)
 			}

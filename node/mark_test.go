@@ -494,7 +494,8 @@ func TestManyConsumersThatPullAheadSkipNothingAfterResets(t *testing.T) {
 		for queue := range int32(queues) {
 			m.put(queue, "old", end)
 			all.Go(func() {
-				r := node.PullRequest{Topic: topic, Group: group, QueueID: queue, Offset: node.Committed, MaxMessages: 4}
+				r := node.PullRequest{Topic: topic, Group: group, QueueID: queue, Offset: node.Committed}
+				r.MaxMessages = 4
 				var held pulled // its commit follows the next pull
 				var got []int64
 				for i := 0; r.Offset != end; i++ {

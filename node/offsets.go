@@ -86,7 +86,7 @@ func (n *Node) CommitMarked(topic, group string, queue int32, offset int64, mark
 		return invalidError(fmt.Sprintf("the mark is not for group %q in %q/%d", group, topic, queue))
 	}
 	if offset > m.Offset {
-		return invalidError(fmt.Sprintf("offset %d is above %d, where the pull of the mark has ended", offset, m.Offset))
+		return invalidError(fmt.Sprintf("offset %d is above that of the mark, which is %d", offset, m.Offset))
 	}
 	m.Offset = offset
 	if err := n.offsets.CommitMarked(position, &m); !errors.Is(err, offsets.ErrUnknownHistory) {

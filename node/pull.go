@@ -145,8 +145,8 @@ func (n *Node) Pull(ctx context.Context, request PullRequest, batch *getmessage.
 }
 
 // PullAny is [Node.Pull] for several queues, of any topics and groups. It answers one request, and returns its index.
-// The consumer continues that request as the result says, and repeats the others unchanged.
-// With an error, the index is that of the request that has failed, or -1.
+// The consumer continues that request as the result says, and repeats the others unchanged. With an error, the index is
+// that of the request that has failed, or -1.
 //
 // PullAny prefers a request that has messages, was moved, or must go to another node. If there is none, it waits for
 // all queues until the shortest Wait is over, and then answers a request without records. If that result has the reason

@@ -150,6 +150,23 @@ func TestResetAppliesOnce(t *testing.T) {
 	}
 }
 
+func TestLateCommitDoesNotUndoAReset(t *testing.T) {
+	t.Parallel()
+	s := startServer(t)
+	cluster{t, s.address}.send("old", 0, 5)
+	mark := s.pull("").Mark.String()
+	s.request("POST", "/reset", "offset=1")
+	s.hasOffset(1) // reads from there
+	late := url.Values{"topic": {topic}, "group": {group}, "offset": {"5"}, "mark": {mark}}
+	_, err := call(t.Context(), "POST", s.address, "/commit", late, nil)
+	if err == nil || errors.Is(err, errBadRequest) || !strings.Contains(err.Error(), "409") {
+		t.Errorf("the late commit returns %v", err)
+	}
+	if answer := s.pull("offset=5&mark=" + mark); !answer.Moved || answer.NextOffset != 1 {
+		t.Errorf("the next pull gets %+v", answer)
+	}
+}
+
 func TestNodeAloneKeepsOffsetsAcrossARestart(t *testing.T) {
 	t.Parallel()
 	alone := startServer(t)
@@ -184,6 +201,8 @@ func TestBadRequestsAreRejected(t *testing.T) {
 		{"GET /pull?topic=t&group=g&offset=%1b", 0, 400, "offset"},
 		{"GET /pull?topic=t&group=g&offset=%zz", 0, 400, "%zz"},
 		{"GET /pull?topic=t&group=g&wait=31", 0, 400, "wait is \"31\", must be 0 to 30"},
+		{"GET /pull?topic=t&group=g&mark=1.%1b", 0, 400, "mark"},
+		{"POST /commit?topic=t&group=g&offset=1&mark=1", 0, 400, "mark"},
 		{"POST /commit?topic=t&group=g", 0, 400, "offset"},
 		{"POST /commit?topic=t&offset=1", 0, 400, "group"},
 		{"POST /reset?topic=t&group=g&offset=9223372036854775808", 0, 400, "offset"},

@@ -112,7 +112,8 @@ func ParseMark(text []byte) (m Mark, err error) {
 		return m, ErrLaterMark
 	}
 	number, _ := strconv.ParseUint(offset, 10, 63)
-	m = Mark{Offset: int64(number), Reader: binary.LittleEndian.Uint64(b[1:]), EpochID: binary.LittleEndian.Uint64(b[9:])}
+	m.Offset = int64(number)
+	m.Reader, m.EpochID = binary.LittleEndian.Uint64(b[1:]), binary.LittleEndian.Uint64(b[9:])
 	b = b[fixed:]
 	for _, field := range m.varints() {
 		number, n := binary.Uvarint(b)

@@ -160,7 +160,7 @@ type Table[File any] interface {
 	CommitMarked(k Key, m Claim, mayAdd bool) (_ Outcome, at int64)
 	// Check returns Moved for an outdated mark, with the offset to continue at, and else Taken. It changes nothing.
 	Check(k Key, m Claim) (_ Outcome, at int64)
-	// Pull is progress.Consumers.Resume. Unless the claim is zero, it has the offset, and decides where the consumer is.
+	// Pull is progress.Consumers.Resume. A claim that is not zero has the offset, and decides on it.
 	Pull(k Key, offset int64, m Claim) Progress
 	// Advance is Commit for a batch that was read with a mark. It is Overtaken if that is outdated, or if the group is
 	// no longer within the batch.

@@ -163,8 +163,8 @@ func (t *Table) CommitMarked(p Position, m *positions.Mark) error {
 	return t.commit(p, m.Offset, &claim)
 }
 
-// checkMark returns the error that [Table.CommitMarked] has for an outdated mark, and changes no offset. It ignores a
-// mark that is not the one of a commit.
+// checkMark returns the error that [Table.CommitMarked] has for an outdated mark, and commits nothing. It ignores a
+// mark that is for another position or offset.
 func (t *Table) checkMark(p Position, m *positions.Mark, to int64) error {
 	if m.Reader != p.Hash() || m.Offset != to {
 		return nil
