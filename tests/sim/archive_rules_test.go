@@ -44,8 +44,19 @@ func (a *archiving) checkHeads() {
 	s := a.snapshot()
 	defer s.Close()
 	for _, head := range s.heads {
+		a.r.judges("keeps-objects", false)
 		for err := range s.Verify(a.r.ctx, head.Root) {
-			a.r.abort("keeps-objects", "%s: %v", head.Key, err)
+			a.r.fail(violation{rule: "keeps-objects", text: fmt.Sprintf("%s: %v", head.Key, err)})
+			a.putBack(err)
+		}
+	}
+}
+
+// putBack restores the object that an error names, after a known fault has deleted it. So the other rules still hold.
+func (a *archiving) putBack(missing error) {
+	for key, o := range a.swept {
+		if strings.Contains(missing.Error(), key) {
+			a.objects[key] = o
 		}
 	}
 }
@@ -115,7 +126,7 @@ func (a *archiving) hasPublished(p *process) error {
 				return err
 			}
 			q := s.heads[0].Root.Queues[archived.Name{Topic: t.name, ID: queue}]
-			isShort := q.First > b.first && !a.mayLack(t, place{queue, q.First - 1})
+			isShort := q.First > b.first && a.lack(t, place{queue, q.First - 1}) == unwarranted
 			if q.Next != b.end || q.First < b.first || isShort {
 				return fmt.Errorf("%s/%d is %+v, in the bucket %+v", t.name, queue, b, q)
 			}

@@ -20,6 +20,7 @@ func (m *machine) takeBackup() {
 	if p == nil {
 		return
 	}
+	began := time.Now()
 	ends := map[*topic][]int64{}
 	for _, t := range r.topics {
 		for queue := range t.queues {
@@ -41,7 +42,8 @@ func (m *machine) takeBackup() {
 		return
 	}
 	m.backup = dir
-	if r.isSafe(time.Now()) && !r.round.hasCorruption {
+	isCorrupt := r.round.hasCorruption && r.round.damaged == m
+	if r.judges("backup", isCorrupt || !r.isSafeAt(m, began) || !r.isSafeAt(m, time.Now())) {
 		m.checkBackup(ends)
 		m.checkBackupTopics(p.endRead(asked))
 	}
@@ -102,7 +104,7 @@ func (m *machine) restoreBackup() {
 		m.r.note("%s is restored from its backup", m.name)
 		m.free()
 		m.isForgotten = true // the backup can have messages that the node has deleted since
-		check(os.RemoveAll(m.dir))
+		m.wipe()
 		check(os.CopyFS(m.dir, os.DirFS(m.backup)))
 		m.syncAll()
 	})

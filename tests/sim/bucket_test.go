@@ -146,6 +146,7 @@ func (b bucketPath) Delete(ctx context.Context, key string) error {
 		isOld := time.Since(b.bucket[key].modified) > b.p.r.archive.Grace
 		if isOld && !*b.seesFork && b.p.hasRival() {
 			b.p.r.archive.sweptBlindly = append(b.p.r.archive.sweptBlindly, key)
+			b.p.r.archive.swept[key] = b.bucket[key]
 		}
 		return b.bucket.Delete(ctx, key)
 	})

@@ -103,7 +103,9 @@ func (m *machine) call(ctx context.Context, do request) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	defer context.AfterFunc(p.ctx, cancel)()
+	m.r.observe()
 	err := do(ctx, p)
+	m.r.observe()
 	if p.isDead {
 		return errDown
 	}

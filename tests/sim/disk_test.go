@@ -81,6 +81,9 @@ func (d *disk) free() {
 	}
 }
 
+// wasFull reports whether the disk has been full since a time.
+func (d *disk) wasFull(since time.Time) bool { return d.isFull || d.freed.After(since) }
+
 func inode(info fs.FileInfo) uint64 { return info.Sys().(*syscall.Stat_t).Ino }
 
 // hasContent reports whether a file is more than a directory or reserved space.

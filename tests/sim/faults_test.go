@@ -5,7 +5,6 @@ package sim_test
 import (
 	"context"
 	"fmt"
-	"os"
 	"time"
 
 	"github.com/warmlog/warmlog"
@@ -200,7 +199,7 @@ func (m *machine) stepClock() {
 
 func (m *machine) setClock(skew time.Duration) {
 	m.r.note("the clock of %s is off by %v", m.name, skew)
-	m.skew, m.formerSkew, m.r.lastStep = skew, m.skew, time.Now()
+	m.noteSkew(skew)
 	if p := m.serving; p != nil && m.r.plan.IntN(4) == 0 {
 		p.loops.Go(p.scheduler.Wake)
 	}
@@ -239,7 +238,7 @@ func (m *machine) replaceDisk() {
 		}
 		m.r.note("%s gets a new disk", m.name)
 		m.free()
-		check(os.RemoveAll(m.dir))
+		m.wipe()
 	})
 }
 
@@ -288,6 +287,7 @@ func (m *machine) corruptOneOf(selects func(*message.View) bool, isInBody bool) 
 		if s.From <= at && at < s.From+s.Size {
 			r.note("the log of %s is corrupt at %d", m.name, at)
 			r.round.hasCorruption = true
+			m.loseFrom(at)
 			m.flip(s.File, at-s.From)
 		}
 	}

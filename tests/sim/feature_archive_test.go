@@ -28,7 +28,9 @@ type archiving struct {
 	objects         bucket
 	foreign         bucket // those of another log or program
 	// sweptBlindly are the keys that one of two masters has deleted after Grace, before it saw the other's head.
+	// swept has their objects.
 	sweptBlindly []string
+	swept        bucket
 }
 
 // withArchive adds the archive to a configuration. It replaces the feature limits.
@@ -46,7 +48,7 @@ func (c config) withArchive(plan *rand.Rand) config {
 
 // addArchive gives the nodes a bucket and small limits. Readers must get all messages, as if there were no limits.
 func addArchive(r *run) {
-	a := &archiving{r: r, objects: bucket{}, foreign: bucket{}}
+	a := &archiving{r: r, objects: bucket{}, foreign: bucket{}, swept: bucket{}}
 	a.MaxDelay, a.Grace = pick(r.plan, 2*time.Second, 8*time.Second), pick(r.plan, 2*maxLateness, 4*maxLateness)
 	a.MaxAge, a.DeleteUnarchived = pick(r.plan, 0, 0, 0, 0, 40*time.Second), r.plan.IntN(5) == 0
 	r.note("the archive has %+v", a.Archive)
@@ -94,22 +96,25 @@ func (a *archiving) addForeign(ctx context.Context, p *process) error {
 	return nil
 }
 
-// mayLack reports whether the options of an archive, which may be nil, allow the loss of a message.
-func (a *archiving) mayLack(t *topic, at place) bool {
+// lack returns the warrant that the options of an archive, which may be nil, give for the loss of a message.
+func (a *archiving) lack(t *topic, at place) warrant {
 	if a == nil {
-		return false
+		return unwarranted
 	}
-	var born time.Time // unknown if clients have seen no message there, or maybe that of another master
+	born := a.r.began // unless clients know the message at that place
 	if id, isKnown := t.safe(at); isKnown {
 		born = a.r.born[id]
 	}
-	return a.MaxAge > 0 && (a.r.hasWrongClocks() || time.Since(born) >= a.MaxAge) || a.mayHaveDropped(born)
+	w := warrantOf(false, a.mayHaveDropped(born))
+	if a.MaxAge > 0 {
+		w = max(w, t.hasReached(at, a.MaxAge, time.Now()))
+	}
+	return w
 }
 
 // mayHaveDropped reports whether DeleteUnarchived may have taken effect since a time.
 func (a *archiving) mayHaveDropped(since time.Time) bool {
-	isFull := slices.ContainsFunc(a.r.machines, func(m *machine) bool { return m.isFull || m.freed.After(since) })
-	return a.DeleteUnarchived && isFull
+	return a.DeleteUnarchived && slices.ContainsFunc(a.r.machines, func(m *machine) bool { return m.wasFull(since) })
 }
 
 // replay reads some messages from any offset at any node, and searches for the last one by its time.
@@ -131,33 +136,48 @@ func (t *topic) replay() {
 				return err
 			}
 			m := placedOf(v)
-			if t.see(m); m.offset > next {
+			if t.seeAt(p, v); m.offset > next {
 				t.checkRemoval(p, place{queue, m.offset - 1})
 			}
 			if next, stored = m.offset+1, v.StoreTimestamp(); chance(20) {
 				break
 			}
 		}
-		if stored > 0 && r.isSafe(began) {
-			t.search(ctx, p, place{queue, next - 1}, stored)
+		if stored > 0 {
+			t.search(ctx, p, place{queue, next - 1}, stored, began)
 		}
 		return nil
 	})
 }
 
 // search checks that a message lies between the results of the two searches for its store time.
-func (t *topic) search(ctx context.Context, p *process, at place, stored int64) {
+func (t *topic) search(ctx context.Context, p *process, at place, stored int64, read time.Time) {
 	low, failed := p.Store().OffsetByTime(ctx, t.name, at.queue, stored, consumequeue.Lower)
 	high, err := p.Store().OffsetByTime(ctx, t.name, at.queue, stored, consumequeue.Upper)
-	if failed != nil || err != nil || p.isDead || t.mayBeGone(at) || t.trimsConsumed || t.r.hasWrongClocks() {
+	if failed != nil || err != nil || p.isDead || t.mayBeGone(at) || t.trimsConsumed {
 		return
 	}
 	// The queues of a node that starts over are empty until it has adopted the numbering of its master.
 	isEmptied := high == 0 && t.r.hasStartedOver(p.name, t.r.round.traceFrom)
 	isOutside := at.offset < low || at.offset > high && !isEmptied
-	if isOutside && t.r.isSafe(time.Now()) {
+	isExcused := !t.r.isSafeAt(p.machine, read) || !t.r.isSafeAt(p.machine, time.Now()) || t.hasFallingTimes(at.queue)
+	if t.r.judges("searches", isExcused) && isOutside {
 		t.fail("searches", "%s finds the time of %v from %d to %d", p.name, at, low, high)
 	}
+}
+
+// hasFallingTimes reports whether the clock of the master has gone back since the first message that a queue may have.
+func (t *topic) hasFallingTimes(queue int32) bool {
+	since := t.r.began
+	for below, done := range t.trimDone {
+		if id, ok := t.safe(place{queue, below.offset - 1}); ok && below.queue == queue && done.isSafe() {
+			if born := t.r.born[id]; born.After(since) {
+				since = born
+			}
+		}
+	}
+	_, back := t.r.masterSteps(period{from: since})
+	return back > 0
 }
 
 // beginAtFirst checks that a new group at any node begins with the first message.
@@ -180,8 +200,11 @@ func (t *topic) beginAtFirst() {
 func (a *archiving) flush() {
 	_ = a.r.atMaster(func(ctx context.Context, p *process) error {
 		end := p.Status().Replication.Visible
-		if err := p.Store().FlushArchive(ctx); err != nil || p.isDead || !a.r.isSafe(time.Now()) {
+		if err := p.Store().FlushArchive(ctx); err != nil || p.isDead {
 			return finalUnlessSlave(err)
+		}
+		if !a.r.judges("flushes", !a.r.isSafeAt(p.machine, time.Now())) {
+			return nil
 		}
 		s := a.snapshot()
 		defer s.Close()

@@ -31,8 +31,8 @@ type version struct {
 	topic  node.Topic // zero for a deletion
 	parent *version   // what a change has found
 	period            // of the call
-	// isConfirmed is set if the call has succeeded. Otherwise it may have taken effect, but not after a later call.
-	isConfirmed bool
+	// confirmed is zero unless the call has succeeded. It may still have taken effect, but not after a later call.
+	confirmed moment
 }
 
 func (v *version) isDeletion() bool { return v.topic.Name == "" }
@@ -71,7 +71,19 @@ func addCatalogue(r *run) {
 		for _, p := range r.running() {
 			c.checkList(p.name, r.topicsAt(p.Node), time.Now())
 		}
+		c.countVersions()
 	})
+}
+
+// countVersions adds the confirmed calls of this round to the checks of the rule "keeps-change".
+func (c *catalogue) countVersions() {
+	for _, versions := range c.entries {
+		for _, v := range versions {
+			if v.confirmed.After(c.r.round.began) {
+				c.r.judges("keeps-change", !c.isKept(v))
+			}
+		}
+	}
 }
 
 // beginRead returns the time up to which a node must know all confirmed changes. It is zero unless the node leads.
@@ -111,7 +123,10 @@ func (c *catalogue) propose(name string, parent *version, began time.Time) *vers
 
 // end notes the result of the call that has written a version.
 func (c *catalogue) end(p *process, name string, v *version, err error) {
-	v.to, v.isConfirmed = time.Now(), err == nil && !p.isDead
+	v.to = time.Now()
+	if err == nil && !p.isDead {
+		v.confirmed = p.now()
+	}
 	isRefused := errors.Is(err, node.ErrTopicExists)
 	if _, isSlave := errors.AsType[*node.NotMasterError](err); (isSlave || isRefused) && !p.isDead {
 		c.entries[name] = slices.DeleteFunc(c.entries[name], func(other *version) bool { return other == v })
@@ -177,7 +192,7 @@ func (c *catalogue) fail(rule, name, format string, args ...any) {
 }
 
 // isKept reports whether the group must not lose a version.
-func (c *catalogue) isKept(v *version) bool { return v.isConfirmed && c.r.isSafe(v.to) }
+func (c *catalogue) isKept(v *version) bool { return v.confirmed.isSafe() }
 
 // successor returns a version that has replaced another one for sure before a time, or nil.
 func (c *catalogue) successor(name string, old *version, before time.Time) *version {

@@ -34,7 +34,8 @@ func addDeletions(r *run) {
 	}
 	r.operation(time.Second, send)
 
-	var done period         // of the last deletion that has succeeded
+	var asked time.Time // for the last deletion that has succeeded
+	var done moment
 	var lastEnded time.Time // of the last one that was tried
 	r.operation(pick(r.plan, 2*time.Second, 30*time.Second), func() {
 		if chance(2) { // the deletion closely follows a message
@@ -42,23 +43,24 @@ func addDeletions(r *run) {
 			time.Sleep(rand.N(10 * time.Millisecond))
 		}
 		began := time.Now()
-		if deleteTopic(t) == nil {
-			done = period{began, time.Now()}
+		if at := deleteTopic(t); !at.IsZero() {
+			asked, done = began, at
 		}
 		lastEnded = time.Now()
 		time.Sleep(500 * time.Millisecond)
-		if done.from == began {
+		if asked == began {
 			t.compareSlaves()
 		}
 	})
 	r.rule(func() {
-		counts := t.counts()
+		counts, unknown := t.counts(), t.unknown()
 		for _, id := range sortedKeys(acknowledged) {
 			at := acknowledged[id]
-			if counts[id] > 0 && at.Before(done.from) && r.isSafe(done.to) {
+			if at.Before(asked) && r.judges("deletes", !done.isSafe()) && counts[id] > 0 {
 				t.fail("deletes", "%s has outlasted a deletion", id)
 			}
-			if counts[id] == 0 && r.born[id].After(lastEnded) && r.isSafe(at) && t.unknown() == 0 {
+			isExcused := !r.isSafe(at) || counts[id] == 0 && unknown > 0
+			if r.born[id].After(lastEnded) && r.judges("keeps-messages", isExcused) && counts[id] == 0 {
 				t.fail("keeps-messages", "%s was made after the last deletion, and is gone", id)
 			}
 		}
@@ -89,13 +91,19 @@ func (t *topic) compareSlaves() {
 	}
 }
 
-func deleteTopic(t *topic) error {
-	return t.r.atMaster(func(ctx context.Context, p *process) error {
+// deleteTopic returns when a master has confirmed the deletion, or the zero value.
+func deleteTopic(t *topic) (done moment) {
+	_ = t.r.atMaster(func(ctx context.Context, p *process) error {
 		err := p.DeleteTopic(ctx, t.name)
+		if err == nil && !p.isDead {
+			done = p.now()
+		}
 		if !errors.Is(err, warmlog.ErrRole) {
 			t.r.log("%s deletes %s: %v", p.name, t.name, err)
 			clear(t.trimAsked)
+			clear(t.formerEnds)
 		}
 		return finalUnlessSlave(err)
 	})
+	return done
 }

@@ -24,13 +24,13 @@ func addMessages(r *run) {
 	})
 	r.operation(time.Second, func() {
 		_ = r.atAnyNode(func(ctx context.Context, p *process) error {
-			if p.epoch() == 0 && len(r.weak) > 0 {
+			if p.epoch() == 0 && r.wasWeak(period{from: r.began}) {
 				return nil // it may have a backup with messages that the group has lost
 			}
 			b, err := t.boundsAt(p.Store(), 0)
 			for v, err := range p.Store().Messages(ctx, t.name, 0, max(b.end-1, 0)) {
 				if err == nil && !p.isDead {
-					t.see(placedOf(v))
+					t.seeAt(p, v)
 				}
 			}
 			return err
@@ -67,54 +67,57 @@ func addBatches(r *run) {
 		second, other := t.message()
 		first.UniqueKey, second.UniqueKey, second.QueueID = "", "", 1-first.QueueID
 		partners[id], partners[other] = other, id
-		results, err := putPair(t, id, first, second)
+		putPair(t, []string{id, other}, first, second)
 		t.r.mayRepeat[other] = t.r.mayRepeat[id]
-		if err == nil && len(results) != 2 {
-			t.fail("whole-batch", "the batch of %s has %d places", id, len(results))
-		}
-		if err == nil {
-			t.acknowledge(id, results[0])
-			t.acknowledge(other, results[1])
-		}
 	}
 	r.operation(3*time.Second, step)
 	r.operation(3*time.Second, step)
 	r.rule(func() {
-		counts := t.counts()
+		counts, unknown := t.counts(), t.unknown()
 		for _, id := range sortedKeys(counts) {
-			if counts[partners[id]] != counts[id] && t.unknown() == 0 {
+			isWhole := counts[partners[id]] == counts[id]
+			if r.isNew(id) && r.judges("whole-batch", !isWhole && unknown > 0) && !isWhole {
 				t.fail("whole-batch", "%s is stored without %s", id, partners[id])
 			}
 		}
 	})
 }
 
-func putPair(t *topic, id string, pair ...*message.Message) (results []warmlog.Appended, err error) {
+func putPair(t *topic, ids []string, pair ...*message.Message) {
+	id := ids[0]
 	var o warmlog.PutOptions
 	if t.r.window > 0 && chance(2) {
 		o.UniqueKey = id
 	}
 	expects := chance(2)
-	err = t.store(id, o.UniqueKey != "" || expects, func(ctx context.Context, p *process) (_ bool, err error) {
+	_ = t.store(id, o.UniqueKey != "" || expects, func(ctx context.Context, p *process) (_ bool, err error) {
 		if expects && o.ExpectedEnd == nil && p.Replication().IsMaster() {
 			end, _ := p.Store().QueueEnd(ctx, t.name, pair[0].QueueID) // a new queue ends at 0
 			o.ExpectedEnd = &end
 		}
-		switch {
-		case expects && o.ExpectedEnd == nil:
+		if expects && o.ExpectedEnd == nil {
 			return false, warmlog.ErrRole
-		case o == warmlog.PutOptions{}:
-			results, err = p.Put(ctx, warmlog.PutOptions{}, pair...)
-		default:
-			results, err = p.Put(ctx, o, pair...)
 		}
+		results, err := p.Put(ctx, o, pair...)
 		if errors.Is(err, warmlog.ErrConflict) {
 			err = finalError{err}
 		}
+		if err == nil && !p.isDead {
+			t.takePair(p, ids, o, results)
+		}
 		return len(results) > 0, err
 	})
-	if err == nil && expects && results[0].QueueOffset != *o.ExpectedEnd {
-		t.fail("expected-end", "%s is at %d, expected %d", id, results[0].QueueOffset, *o.ExpectedEnd)
+}
+
+// takePair checks and notes the results of a pair that a node has acknowledged.
+func (t *topic) takePair(p *process, ids []string, o warmlog.PutOptions, results []warmlog.Appended) {
+	if len(results) != len(ids) {
+		t.fail("whole-batch", "the batch of %v has %d places", ids, len(results))
 	}
-	return results, err
+	if o.ExpectedEnd != nil && results[0].QueueOffset != *o.ExpectedEnd {
+		t.fail("expected-end", "%s is at %d, expected %d", ids[0], results[0].QueueOffset, *o.ExpectedEnd)
+	}
+	for i, result := range results {
+		t.acknowledgeAt(p, ids[i], result)
+	}
 }

@@ -17,8 +17,8 @@ import (
 // a name of its own, so no later deletion hides what a node has kept of it. In some runs each is created first.
 // Its entry and its messages must then stay or go together, also if the deletion fails.
 func addReplies(r *run) {
-	deleted := map[*topic]time.Time{} // after all its messages were acknowledged
-	whole := map[*topic]time.Time{}   // since when it has its entry and its messages
+	deleted := map[*topic]moment{} // after all its messages were acknowledged
+	whole := map[*topic]period{}   // in which it has got its entry and its messages
 	creates := r.plan.IntN(2) == 0
 	var made int
 	r.operation(time.Second, func() {
@@ -30,21 +30,23 @@ func addReplies(r *run) {
 		created := time.Now()
 		t.burst(messages)
 		if isCreated && len(t.acknowledged) == messages {
-			whole[t] = created
+			whole[t] = period{created, time.Now()}
 		}
-		if deleteTopic(t) == nil && len(t.acknowledged) == messages {
-			deleted[t] = time.Now()
+		if at := deleteTopic(t); !at.IsZero() && len(t.acknowledged) == messages {
+			deleted[t] = at
 		}
 	})
 	r.rule(func() {
 		r.topics = slices.DeleteFunc(r.topics, func(t *topic) bool {
 			at, isDeleted := deleted[t]
 			isEmpty := !slices.ContainsFunc(t.bounds, func(b bounds) bool { return b.first < b.end })
-			if isDeleted && !isEmpty && r.isSafe(at) {
+			if isDeleted && r.judges("deletes", !at.isSafe()) && !isEmpty {
 				t.fail("deletes", "the queues have %+v after the deletion", t.bounds)
 			}
-			if since, ok := whole[t]; ok && !r.wasWeak(period{from: since}) {
+			if made, ok := whole[t]; ok && r.judges("whole-deletion", r.wasWeak(made)) {
 				t.checkEntry()
+			} else {
+				delete(whole, t)
 			}
 			return isDeleted && isEmpty
 		})

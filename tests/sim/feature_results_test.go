@@ -99,18 +99,18 @@ func commitOf(req node.PullRequest, result node.PullResult, records []message.Vi
 
 // checkResults checks that the topic has one result for each message that a group has got, and no others.
 func (t *topic) checkResults(g *reader) {
+	master := t.r.leader().now()
 	for _, m := range g.places() {
-		if !g.reported[m.place] {
-			t.awaited[m.id] = time.Now()
+		if !g.reported[m.place] && m.offset >= g.formerEnds[m.queue] {
+			t.awaited[m.id] = master
 		}
 	}
-	counts, inputs := t.counts(), g.counts()
-	if missing := t.missing(counts); len(missing) > t.unknown() {
-		t.fail("arrives", "%v have no result", missing)
-	}
-	for _, id := range sortedKeys(counts) {
-		if inputs[id] == 0 && g.unknown() == 0 {
-			t.fail("once", "%s is the result of a message that was lost", id)
+	t.checkArrivals()
+	inputs, unknown := g.counts(), g.unknown()
+	for _, m := range t.places() {
+		isOrphan := inputs[m.id] == 0
+		if m.offset >= t.formerEnds[m.queue] && t.r.judges("has-input", isOrphan && unknown > 0) && isOrphan {
+			t.fail("has-input", "%s is the result of a message that was lost", m.id)
 		}
 	}
 }

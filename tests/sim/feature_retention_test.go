@@ -130,10 +130,7 @@ func addAges(r *run) {
 	r.configure(func(_ *machine, o *node.Options) {
 		o.Store.Retention.TopicMaxAge = map[string]time.Duration{t.name: age}
 	})
-	t.expires = func(at place) bool {
-		id, isKnown := t.safe(at)
-		return !isKnown || r.hasWrongClocks() || time.Since(r.born[id]) >= age
-	}
+	t.expires = func(at place) warrant { return t.hasReached(at, age, time.Now()) }
 	r.operation(5*time.Second, func() {
 		_ = r.atAnyNode(func(_ context.Context, p *process) error {
 			queue := rand.N(t.queues)

@@ -23,13 +23,13 @@ type timers struct {
 	*topic
 	waiting   map[string]timer // until a master knows them no more
 	due       map[string]time.Time
-	cancelled map[string]time.Time
+	cancelled map[string]moment
 	delayed   map[string]bool // by a delay level, until a client has got them
 }
 
 type timer struct {
 	id       schedule.ID
-	accepted time.Time // zero if it may not exist
+	accepted moment // zero if it may not exist
 }
 
 // addTimers schedules and cancels messages. Each arrives once and not early, unless it was cancelled.
@@ -40,9 +40,7 @@ func addTimers(r *run) {
 	audit.consume(node.ConsumeOptions{}, func(_ *process, _ *node.Results, records []message.View) {
 		for _, v := range records {
 			delete(all.delayed, idOf(&v))
-			if early := time.Until(all.due[idOf(&v)]); early > time.Millisecond && !r.hasWrongClocks() {
-				t.fail("not-early", "%s arrives %v before its time", idOf(&v), early)
-			}
+			all.checkArrival(idOf(&v))
 		}
 	})
 	if r.plan.IntN(2) == 0 {
@@ -53,16 +51,35 @@ func addTimers(r *run) {
 	r.rule(func() {
 		counts := t.counts()
 		for _, id := range sortedKeys(all.cancelled) {
-			if counts[id] > 0 && r.isSafe(all.cancelled[id]) && !r.mayRepeat[id] {
+			isExcused := !all.cancelled[id].isSafe() || r.mayRepeat[id]
+			if r.isNew(id) {
+				r.judges("cancels", isExcused)
+			}
+			if counts[id] > 0 && !isExcused {
 				t.fail("cancels", "%s has arrived although it was cancelled", id)
 			}
 		}
 	})
 }
 
+// checkArrival checks that a message which has just arrived is due. A master whose clock has jumped forward while the
+// message waited may be early.
+func (all *timers) checkArrival(id string) {
+	due, isFirst := all.due[id]
+	delete(all.due, id)
+	if !isFirst {
+		return
+	}
+	born := all.r.born[id]
+	forward, _ := all.r.masterSteps(period{born, due})
+	if early := time.Until(due); all.r.judges("not-early", forward > 0) && early > time.Millisecond {
+		all.fail("not-early", "%s arrives %v before its time", id, early)
+	}
+}
+
 // timers adds a producer of waiting messages. None may still wait when the group has settled.
 func (t *topic) timers() *timers {
-	all := &timers{t, map[string]timer{}, map[string]time.Time{}, map[string]time.Time{}, map[string]bool{}}
+	all := &timers{t, map[string]timer{}, map[string]time.Time{}, map[string]moment{}, map[string]bool{}}
 	t.r.operation(2*time.Second, all.schedule)
 	t.r.goal(goal{name: "delivers", topic: t.name, needsSpace: true, check: all.areDelivered})
 	return all
@@ -72,27 +89,28 @@ func (all *timers) schedule() {
 	m, id := all.message()
 	delay := rand.N(oneOf(time.Second, maxDelay))
 	all.due[id] = time.Now().Add(delay)
-	var handle schedule.ID
 	var isFar bool // the clock was set back during a call, which may then have asked for a distant time
-	err := all.store(id, m.UniqueKey != "", func(ctx context.Context, p *process) (_ bool, err error) {
+	_ = all.store(id, m.UniqueKey != "", func(ctx context.Context, p *process) (bool, error) {
 		skew := p.skew
-		handle, err = p.scheduler.At(ctx, m, p.Store().Now().Add(delay))
+		handle, err := p.scheduler.At(ctx, m, p.Store().Now().Add(delay))
 		if isFar = isFar || p.skew < skew; handle != 0 && !isFar {
 			all.waiting[id] = timer{id: handle}
 		}
+		if err == nil && !isFar && !p.isDead {
+			all.accept(p, id)
+			all.r.log("%s: %s waits for %v as timer %d", all.name, id, delay, handle)
+		}
 		return handle != 0, err
 	})
-	if err == nil && !isFar {
-		all.r.log("%s: %s waits for %v as timer %d", all.name, id, delay, handle)
-		all.accept(id)
-		all.waiting[id] = timer{handle, time.Now()}
+	if known, ok := all.waiting[id]; ok && !isFar { // no retry follows, so a client may cancel it
+		all.waiting[id] = timer{known.id, all.awaited[id]}
 	}
 }
 
 // accept notes that a message must arrive.
-func (all *timers) accept(id string) {
+func (all *timers) accept(p *process, id string) {
 	if !all.isRenumbered {
-		all.awaited[id] = time.Now()
+		all.awaited[id] = p.now()
 	}
 }
 
@@ -101,7 +119,7 @@ func (all *timers) delay() {
 	m, id := all.message()
 	level := rand.N(len(delayLevels))
 	all.due[id] = time.Now().Add(delayLevels[level])
-	err := all.store(id, m.UniqueKey != "", func(ctx context.Context, p *process) (bool, error) {
+	_ = all.store(id, m.UniqueKey != "", func(ctx context.Context, p *process) (bool, error) {
 		delayed := *m
 		delayed.Properties = []message.Property{{Name: message.PropDelay, Value: fmt.Sprint(level + 1)}}
 		p.scheduler.Delay(&delayed)
@@ -109,12 +127,12 @@ func (all *timers) delay() {
 		if result.Size > 0 {
 			all.delayed[id] = true
 		}
+		if err == nil && !p.isDead {
+			all.accept(p, id)
+			all.r.log("%s: %s waits for %v", all.name, id, delayLevels[level])
+		}
 		return result.Size > 0, err
 	})
-	if err == nil {
-		all.r.log("%s: %s waits for %v", all.name, id, delayLevels[level])
-		all.accept(id)
-	}
 }
 
 func (all *timers) cancel() {
@@ -124,7 +142,7 @@ func (all *timers) cancel() {
 	}
 	id := oneOf(ids...)
 	chosen := all.waiting[id]
-	if chosen.accepted.IsZero() || !all.r.isSafe(chosen.accepted) {
+	if chosen.accepted.IsZero() || all.r.mayLose(chosen.accepted.Time) {
 		return // another timer may have got its ID
 	}
 	all.waiting[id] = timer{id: chosen.id}
@@ -132,14 +150,15 @@ func (all *timers) cancel() {
 	var mayBeCancelled bool
 	err := all.r.atMaster(func(ctx context.Context, p *process) error {
 		err := p.scheduler.Cancel(ctx, chosen.id)
+		if err == nil && !p.isDead {
+			all.cancelled[id] = p.now()
+		}
 		isRefused := errors.Is(err, warmlog.ErrRole) || errors.Is(err, schedule.ErrNotWaiting)
 		mayBeCancelled = mayBeCancelled || p.isDead || !isRefused
 		return finalUnlessSlave(err)
 	})
 	all.r.log("%s: %s is cancelled: %v", all.name, id, err == nil)
-	if err == nil {
-		all.cancelled[id] = time.Now()
-	} else if !mayBeCancelled {
+	if !mayBeCancelled {
 		all.awaited[id] = chosen.accepted
 	}
 }

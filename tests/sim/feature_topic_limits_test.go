@@ -19,22 +19,26 @@ const maxRecordBytes = 3500
 // limitedTopic is a topic whose limits a client changes.
 type limitedTopic struct {
 	*topic
+	created  moment
 	settings []*setting
 	highest  []int64 // of the ends that each queue has had
 }
 
-// setting is an attempt to set the limits. Its period ends when a later one is confirmed.
+// setting is an attempt to set the limits.
 type setting struct {
 	node.Topic
-	period
-	ends []int64 // of the queues, when the period has ended
+	from     time.Time
+	replaced moment  // when a later one was confirmed
+	ends     []int64 // of the queues at that time
 }
 
 // addTopicLimits sets, raises, lowers and removes the limits of a topic under its producer and its groups.
 func addTopicLimits(r *run) {
 	t := &limitedTopic{topic: r.topic("limited", 2), highest: make([]int64, 2)}
 	r.prepare(func(ctx context.Context, p *process) error {
-		return p.CreateTopic(ctx, node.Topic{Name: t.name, Queues: t.queues})
+		err := p.CreateTopic(ctx, node.Topic{Name: t.name, Queues: t.queues})
+		t.created = p.now()
+		return err
 	})
 	t.produce(time.Second)
 	t.audit()
@@ -44,7 +48,7 @@ func addTopicLimits(r *run) {
 	case 1:
 		t.workers("workers", nil)
 	}
-	t.expires = t.mayExceed
+	t.expires = t.excess
 	changes := pick(r.plan, 2, 10) // one in so many steps
 	r.operation(4*time.Second, func() {
 		if chance(changes) {
@@ -61,7 +65,7 @@ func addTopicLimits(r *run) {
 
 // change sets new limits. The messages that the former ones have removed must stay away.
 func (t *limitedTopic) change(ctx context.Context, p *process) error {
-	s := &setting{period: period{from: time.Now()}}
+	s := &setting{from: time.Now()}
 	var firsts []place
 	err := p.ChangeTopic(ctx, t.name, func(stored *node.Topic) error {
 		for queue := range t.queues {
@@ -87,12 +91,12 @@ func (t *limitedTopic) change(ctx context.Context, p *process) error {
 	}
 	t.r.log("%s: %s has its new limits", p.name, t.name)
 	for _, first := range firsts {
-		t.noteTrim(first)
+		t.noteTrim(p, first)
 	}
-	if confirmed := time.Now(); t.noteEnds() && t.r.isSafe(confirmed) {
+	if confirmed := p.now(); t.noteEnds() {
 		for _, former := range t.settings {
-			if former != s && former.to.IsZero() {
-				former.to, former.ends = confirmed, slices.Clone(t.highest)
+			if former.from.Before(s.from) && !former.replaced.isSafe() {
+				former.replaced, former.ends = confirmed, slices.Clone(t.highest)
 			}
 		}
 	}
@@ -113,28 +117,30 @@ func (t *limitedTopic) noteEnds() (isComplete bool) {
 	return isComplete
 }
 
-// mayExceed reports whether a message may have exceeded a limit while that applied.
-func (t *limitedTopic) mayExceed(at place) bool {
-	r, areEndsKnown := t.r, t.noteEnds()
-	id, isKnown := t.safe(at)
-	return slices.ContainsFunc(t.settings, func(s *setting) bool {
-		end, until := t.highest[at.queue], time.Now()
-		if !s.to.IsZero() {
-			end, until = s.ends[at.queue], s.to
+// excess returns the warrant that the limits have given to remove a message, each while it applied.
+func (t *limitedTopic) excess(at place) warrant {
+	w, areEndsKnown := unwarranted, t.noteEnds()
+	for _, s := range t.settings {
+		applied, end, until := period{from: s.from}, t.highest[at.queue], time.Now()
+		if s.replaced.isSafe() {
+			applied.to, end, until = s.replaced.Time, s.ends[at.queue], s.replaced.Time
 		}
-		if at.offset >= end && !s.to.IsZero() {
-			return false
+		if at.offset >= end && !applied.to.IsZero() {
+			continue
 		}
-		hasAge := s.MaxAge > 0 && s.MaxAge != node.Forever
-		if hasAge && (!isKnown || r.hasWrongClocks() || until.Sub(r.born[id]) >= s.MaxAge) {
-			return true
+		if s.MaxAge > 0 && s.MaxAge != node.Forever {
+			w = max(w, t.hasReached(at, s.MaxAge, until))
 		}
-		if s.to.IsZero() && !areEndsKnown || r.wasWeak(s.period) { // the queue may have been longer
-			return s.MaxMessages > 0 || s.MaxBytes > 0
-		}
-		exceedsBytes := s.MaxBytes > 0 && at.offset < end-1 && t.bytes(at, end, maxRecordBytes) > s.MaxBytes
-		return exceedsBytes || s.MaxMessages > 0 && at.offset < end-s.MaxMessages
-	})
+		mayBeLonger := applied.to.IsZero() && !areEndsKnown || t.r.wasWeak(applied)
+		w = max(w, warrantOf(t.exceedsSize(s, at, end), mayBeLonger && s.MaxMessages+s.MaxBytes > 0))
+	}
+	return w
+}
+
+// exceedsSize reports whether the limits of a setting remove a message from a queue with an end.
+func (t *limitedTopic) exceedsSize(s *setting, at place, end int64) bool {
+	exceedsBytes := s.MaxBytes > 0 && at.offset < end-1 && t.bytes(at, end, maxRecordBytes) > s.MaxBytes
+	return exceedsBytes || s.MaxMessages > 0 && at.offset < end-s.MaxMessages
 }
 
 // bytes returns the size of the records from a place up to an offset. It counts a guess for each unknown one.
@@ -179,7 +185,7 @@ func hasCount(ctx context.Context, p *process, t node.Topic) bool {
 // isWithinLimits returns an error while a node shows messages that the limits remove.
 func (t *limitedTopic) isWithinLimits(p *process) error {
 	stored, err := p.Topic(t.r.ctx, t.name)
-	if errors.Is(err, node.ErrUnknownTopic) && len(t.r.weak) > 0 {
+	if errors.Is(err, node.ErrUnknownTopic) && !t.created.isSafe() {
 		return nil
 	}
 	for queue := int32(0); queue < t.queues && err == nil; queue++ {

@@ -28,18 +28,24 @@ type workQueue struct {
 	// outcomes gets the results and the dead letters, at most one for each job. nil: the workers only acknowledge.
 	outcomes *topic
 	handles  map[*process]*group.Group
-	// finished are the jobs that were acknowledged. invisible has the time until which a job is taken.
-	finished  map[placed]time.Time
-	invisible map[placed]time.Time
+	// finished are the jobs that were acknowledged, and invisible those that were taken.
+	finished  map[placed]jobStep
+	invisible map[placed]jobStep
 	// secured has the last step of each job that a master has made safe.
 	secured map[placed]progress
 	takes   int // of jobs
 }
 
+// jobStep is a receipt or an acknowledgement that a master has given. Its reign is nil if that has ended meanwhile.
+type jobStep struct {
+	moment
+	reign *reign
+}
+
 // progress is the attempt in which a job was taken, or math.MaxInt if it was acknowledged.
 type progress struct {
 	attempt int
-	at      time.Time // since when it is safe
+	at      moment // since when it is safe
 }
 
 // addWorkQueues adds workers that acknowledge, forward, extend, claim and drop jobs.
@@ -59,7 +65,7 @@ func (t *topic) workers(name string, outcomes *topic) *workQueue {
 	r := t.r
 	w := &workQueue{
 		reader: t.reader(name), outcomes: outcomes, handles: map[*process]*group.Group{},
-		finished: map[placed]time.Time{}, invisible: map[placed]time.Time{}, secured: map[placed]progress{},
+		finished: map[placed]jobStep{}, invisible: map[placed]jobStep{}, secured: map[placed]progress{},
 		options: group.Options{Topics: []string{t.name}, AckWait: ackWait, Ordered: r.plan.IntN(5) == 0},
 	}
 	w.isWorkQueue = true
@@ -75,6 +81,7 @@ func (t *topic) workers(name string, outcomes *topic) *workQueue {
 		})
 	}
 	r.goal(goal{name: "drains", topic: t.name, needsSpace: w.options.Backoff != nil, check: w.hasNoLag})
+	r.rule(w.countAcknowledgements)
 	return w
 }
 
@@ -123,14 +130,14 @@ func (w *workQueue) work(p *process) error {
 	}
 	w.takes += len(batch.Leases)
 	w.skipCorrupt(p, batch.Corrupt)
-	mayLose := w.r.limits.removesUnread || w.isRenumbered || w.isMovedBack || slices.Max(w.trimAsked) > 0
-	if batch.Lost > 0 && !mayLose && w.expires == nil {
-		w.fail("keeps-jobs", "%s tells %s that %d jobs are lost", p.name, w.group, batch.Lost)
+	if batch.Lost > 0 {
+		w.checkLoss(p, batch.Lost)
 	}
 	jobs := make([]placed, len(batch.Records()))
 	for i, v := range batch.Records() {
 		jobs[i] = placedOf(&v)
 		w.checkTake(p, jobs[i], began)
+		w.checkInvisible(p, jobs[i], batch.Leases[i])
 		w.checkAttempt(p, jobs[i], batch.Leases[i].Attempt, began)
 		w.noteProgress(p, epoch, jobs[i], batch.Leases[i].Attempt)
 	}
@@ -178,19 +185,67 @@ func (w *workQueue) take(p *process, batch *group.Batch) error {
 	return handle.Pull(p.ctx, 4, batch)
 }
 
-// checkTake checks that a group without faults repeats no job that is finished or invisible.
+// checkLoss checks that a node had a reason to remove jobs of this round, or those to which the group was moved back.
+func (w *workQueue) checkLoss(p *process, lost int64) {
+	best := warrantOf(w.isRenumbered || w.isMovedBack && slices.Max(w.trimAsked) > 0, false)
+	for queue := range w.queues {
+		b, err := w.boundsAt(p.Store(), queue)
+		if err != nil {
+			best = max(best, possible)
+		} else if b.first > w.formerEnds[queue] || b.first > 0 && w.isMovedBack {
+			best = max(best, w.removalAt(p, place{queue, b.first - 1}))
+		}
+	}
+	if w.r.judges("keeps-jobs", best == possible) && best == unwarranted && !p.isDead {
+		w.fail("keeps-jobs", "%s tells %s that %d jobs are lost", p.name, w.group, lost)
+	}
+}
+
+// mayForget reports whether a later master may lack an acknowledgement: because it lacks the end of the log, because
+// a full disk had no space for the record, or because the record is corrupt.
+func (w *workQueue) mayForget(ack jobStep) bool {
+	r, hasEnded := w.r, ack.reign == nil || !ack.reign.to.IsZero()
+	if ack.Before(r.round.began) {
+		return false // it has been on all disks, or its job was repeated then
+	}
+	r.observe()
+	isLost := ack.machine.wasForked(period{ack.Time, ack.Time})
+	return isLost || hasEnded && ack.machine.wasFull(ack.Time) || r.round.isStorm && r.round.hasCorruption
+}
+
+// countAcknowledgements adds those of this round to the checks of the rule "finishes".
+func (w *workQueue) countAcknowledgements() {
+	for _, ack := range w.finished {
+		if !ack.Before(w.r.round.began) && !w.isMovedBack {
+			w.r.judges("finishes", w.mayForget(ack))
+		}
+	}
+}
+
+// checkTake checks that a master repeats no job whose acknowledgement it must have. A replaced master need not have
+// those of its successor.
 func (w *workQueue) checkTake(p *process, job placed, asked time.Time) {
-	r := w.r
-	isExact := !r.round.hasFault && !w.isMovedBack && !r.hasWrongClocks()
-	at, isFinished := w.finished[job]
-	isSettled := at.Before(r.round.began) && r.isSafe(at) && !w.isMovedBack
-	if isFinished && at.Before(asked) && (isExact || isSettled) {
+	ack, isFinished := w.finished[job]
+	if !isFinished || !ack.Before(asked) || w.isMovedBack || w.mayForget(ack) {
+		return
+	}
+	if p.isCurrentMaster() || ack.reign != nil && ack.reign == p.reign {
 		w.fail("finishes", "%s gives %s to %s again after its acknowledgement", p.name, job.id, w.group)
 	}
-	if left := time.Until(w.invisible[job]); isExact && left > brief {
+}
+
+// checkInvisible checks that a master repeats no job whose receipt it has given and that is still valid.
+func (w *workQueue) checkInvisible(p *process, job placed, receipt group.Lease) {
+	former, isTaken := w.invisible[job]
+	given := receipt.Until.Add(-ackWait - p.skew) // the call may have waited for a slow disk since
+	w.invisible[job] = jobStep{moment{given, p.machine}, p.reign}
+	if !isTaken || w.isMovedBack || former.reign != p.reign || p.reign == nil {
+		return
+	}
+	isExcused := !w.r.hasSteadyClock(period{from: time.Now().Add(-ackWait - callTimeout)})
+	if left := ackWait - time.Since(former.Time); w.r.judges("invisible", isExcused) && left > latency {
 		w.fail("invisible", "%s gives %s to %s again, %v early", p.name, job.id, w.group, left)
 	}
-	w.invisible[job] = time.Now().Add(ackWait)
 }
 
 // checkAttempt checks that a master knows the receipts and acknowledgements that were made safe, also after faults.
@@ -199,7 +254,7 @@ func (w *workQueue) checkAttempt(p *process, job placed, attempt int, asked time
 		return // a master that cannot repair a result at once repeats its job
 	}
 	known := w.secured[job]
-	if attempt <= known.attempt && known.at.Before(asked) && w.r.isSafe(known.at) && p.isCurrentMaster() {
+	if attempt <= known.attempt && known.at.Before(asked) && known.at.isSafe() && p.isCurrentMaster() {
 		w.fail("finishes", "%s gives %s to %s in attempt %d, but attempt %d was safe at %s",
 			p.name, job.id, w.group, attempt, known.attempt, known.at.Format("04:05.000"))
 	}
@@ -207,14 +262,14 @@ func (w *workQueue) checkAttempt(p *process, job placed, attempt int, asked time
 
 func (w *workQueue) noteProgress(p *process, epoch int64, job placed, attempt int) {
 	if !w.isMovedBack && !w.isRenumbered {
-		p.onceSafe(epoch, func() { w.secured[job] = progress{attempt, time.Now()} })
+		p.onceSafe(epoch, func() { w.secured[job] = progress{attempt, p.now()} })
 	}
 }
 
 func (w *workQueue) noteFinished(p *process, epoch int64, err error, jobs ...placed) {
 	for _, job := range jobs {
 		if err == nil && !p.isDead {
-			w.finished[job] = time.Now()
+			w.finished[job] = jobStep{p.now(), p.reign}
 			w.noteProgress(p, epoch, job, math.MaxInt)
 		}
 	}
@@ -236,20 +291,20 @@ func (w *workQueue) finish(p *process, job placed, receipt group.Lease) {
 			wake.Pause(ctx, ackWait)
 			err = handle.Ack(ctx, receipt)
 		}
-	case action == 3 && !w.isRenumbered && w.r.isSafe(time.Now()):
+	case action == 3 && !w.isRenumbered && !w.r.mayLose(time.Now()):
 		var n int
 		if n, err = handle.AckOffsets(ctx, w.name, job.queue, job.offset); n == 0 {
 			return
 		}
 	case action < 12 && w.outcomes != nil:
 		result := w.outcomes.messageFor(job.id)
-		if action == 4 && w.r.isSafe(time.Now()) {
+		if action == 4 && !w.r.mayLose(time.Now()) {
 			err = handle.Complete(ctx, w.name, job.queue, job.offset, result)
 		} else {
 			err = handle.Forward(ctx, receipt, result)
 		}
 		if err == nil && !p.isDead {
-			w.outcomes.awaited[job.id] = time.Now()
+			w.outcomes.awaited[job.id] = p.now()
 		}
 	default:
 		if receipt, err = group.ParseLease(receipt.String()); err == nil {
@@ -331,7 +386,7 @@ func addSeeks(r *run) {
 		}
 	})
 	r.rule(func() {
-		if !answered.IsZero() && r.isSafe(answered) {
+		if !answered.IsZero() && r.judges("moves", !r.isSafe(answered)) {
 			w.checkRepeats(place{0, target}, asked)
 		}
 		answered = time.Time{}

@@ -28,6 +28,7 @@ type history struct {
 	events  []string  // faults, changes of roles and steps of the test
 	trace   bytes.Buffer
 	excused []string
+	checks  tally
 }
 
 // outcome is the last line that the process of a seed prints.
@@ -36,9 +37,10 @@ type outcome struct {
 	Simulated time.Duration
 	Broken    string   // the rule; empty if the run has passed
 	Excused   []string // the known faults that it has met
+	Checks    tally
 }
 
-func newHistory() history { return history{began: time.Now(), digest: sha256.New()} }
+func newHistory() history { return history{began: time.Now(), digest: sha256.New(), checks: tally{}} }
 
 // log adds a request of a client to the trace, and returns its line.
 func (h *history) log(format string, args ...any) string {
@@ -60,19 +62,15 @@ type violation struct {
 	text  string
 }
 
-// fail ends the run with a violation, unless that is a known fault.
+// fail ends the run with a violation. If that is a known fault, it returns, and the run goes on with the other rules.
 func (r *run) fail(v violation) {
-	known := r.excuse(v)
-	if known == nil {
-		r.note("VIOLATION of the rule %q: %s", v.rule, v.text)
-		r.finish(v.rule)
-	} else if !known.isHarmless {
-		r.finish("")
+	if !r.excuse(v) {
+		r.stop(v)
 	}
 }
 
-// excuse returns the known fault that explains a violation, and counts it. Otherwise it returns nil.
-func (r *run) excuse(v violation) *knownFault {
+// excuse reports whether a known fault explains a violation, and counts it.
+func (r *run) excuse(v violation) bool {
 	for _, known := range knownFaults {
 		if isOmitted(known.name) || !known.explains(r, v) {
 			continue
@@ -81,21 +79,26 @@ func (r *run) excuse(v violation) *knownFault {
 			r.note("excused as %s: %s: %s", known.name, v.rule, v.text)
 			r.excused = append(r.excused, known.name)
 		}
-		return &known
+		r.excuseCheck(v.rule)
+		return true
 	}
-	return nil
+	return false
 }
 
-// abort ends the run with a violation that concerns no topic.
+// abort ends the run with a violation after which the caller cannot go on. No known fault excuses it.
 func (r *run) abort(rule, format string, args ...any) {
-	r.fail(violation{rule: rule, text: fmt.Sprintf(format, args...)})
-	r.finish("") // it was excused, but the caller cannot go on
+	r.stop(violation{rule: rule, text: fmt.Sprintf(format, args...)})
+}
+
+func (r *run) stop(v violation) {
+	r.note("VIOLATION of the rule %q: %s", v.rule, v.text)
+	r.finish(v.rule)
 }
 
 // finish prints the result, and ends the process. The disks go with its namespace.
 func (r *run) finish(broken string) {
 	digest := fmt.Sprintf("%x", r.digest.Sum(nil)[:8])
-	result, err := json.Marshal(outcome{digest, time.Since(r.began), broken, r.excused})
+	result, err := json.Marshal(outcome{digest, time.Since(r.began), broken, r.excused, r.checks})
 	check(err)
 	if *trace {
 		fmt.Print(r.trace.String())

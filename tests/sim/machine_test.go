@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"time"
 
@@ -42,13 +43,18 @@ type machine struct {
 	// clientAddress stays when the machine gets another name and address.
 	clientAddress string
 
-	skew, formerSkew time.Duration // of its clock
-	syncTime         time.Duration // beyond the millisecond that each sync takes
+	skew, formerSkew time.Duration  // of its clock
+	settings         []clockSetting // of its clock, the oldest first
+	syncTime         time.Duration  // beyond the millisecond that each sync takes
 	leaseFault       memlease.Fault
 	bucketFault      bucketFault
 	backup           string // the directory of its last backup, or nothing
 	// isForgotten is set while the group need not know what its disk has: see [run.mustAsk].
 	isForgotten bool
+	// isRebuilt is set once it has lost its log or has started over, so that it has copied the log of another node.
+	isRebuilt bool
+	reign     *reign  // nil unless it is a master
+	stages    []stage // of its log, the oldest first
 
 	process *process // from before Open until after Close
 	serving *process // nil while it serves no clients
@@ -82,6 +88,7 @@ func newMachine(r *run, index int) *machine {
 	return &machine{
 		disk: newDisk(filepath.Join(os.TempDir(), name), r.hasFault("power-cut")),
 		r:    r, name: name, clientAddress: name, ip: netip.AddrFrom4([4]byte{10, 0, 0, byte(1 + index)}),
+		settings: []clockSetting{{}},
 	}
 }
 
@@ -132,12 +139,16 @@ func (p *process) options() node.Options {
 }
 
 func (p *process) logger() *slog.Logger {
-	return slog.New(slog.NewTextHandler(&p.r.trace, &slog.HandlerOptions{ReplaceAttr: shortTime})).With("node", p.name)
+	return slog.New(slog.NewTextHandler(&p.r.trace, &slog.HandlerOptions{ReplaceAttr: p.readLog})).With("node", p.name)
 }
 
-func shortTime(_ []string, a slog.Attr) slog.Attr {
+// readLog shortens the times in the log output of the node, and notices when the node starts over.
+func (p *process) readLog(_ []string, a slog.Attr) slog.Attr {
 	if a.Key == slog.TimeKey {
 		return slog.String("at", time.Now().Format("04:05.000"))
+	}
+	if a.Key == slog.MessageKey && strings.HasSuffix(a.Value.String(), "which starts over") {
+		p.isRebuilt = true
 	}
 	return a
 }
@@ -147,6 +158,7 @@ func (p *process) roleChanged(s node.State) {
 		return
 	}
 	p.state = s
+	p.r.observe()
 	if s.Role == node.Master {
 		p.r.lastEpoch = max(p.r.lastEpoch, s.Epoch)
 	}
@@ -212,6 +224,13 @@ func (m *machine) isNew() bool {
 	return err != nil
 }
 
+// wipe removes the store of a stopped machine.
+func (m *machine) wipe() {
+	check(os.RemoveAll(m.dir))
+	m.loseFrom(0)
+	m.isRebuilt = true
+}
+
 // stop ends the process in an orderly way, if it runs.
 func (m *machine) stop() {
 	if p := m.process; p != nil {
@@ -244,7 +263,9 @@ func (p *process) close() (err error) {
 	}
 	p.network.Kill()
 	p.lease.Close()
+	p.r.observe()
 	p.process = nil
+	p.r.observe()
 	return err
 }
 
@@ -292,12 +313,15 @@ func (p *process) bury(isPowerCut bool) {
 
 func (p *process) die(isPowerCut bool) {
 	simrt.Atomically(func() {
+		p.r.observe()
 		p.network.Kill()
 		p.lease.Close()
 		p.isDead, p.serving = true, nil
+		p.r.observe()
 		p.remains = p.capture(isPowerCut)
 	})
 	if isPowerCut {
+		p.loseUnsynced()
 		p.r.note("%s has a power cut", p.name)
 	} else {
 		p.r.note("%s is killed", p.name)
@@ -326,6 +350,7 @@ func (r *run) beforeSync(fd int, isWhole bool) {
 	var s unix.Stat_t
 	check(unix.Fstat(fd, &s))
 	dateFile(fd)
+	r.observe()
 	for _, m := range r.machines {
 		p := m.process
 		if uint64(s.Dev) != m.device || p == nil || p.isDead {

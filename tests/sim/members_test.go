@@ -77,7 +77,7 @@ func drillSwappedRoles(r *run, master, slave *machine) {
 		r.weaken(r.round.began, "the master waits for no slave")
 	}
 	m.stop()
-	check(os.RemoveAll(m.dir))
+	m.wipe()
 	m.isForgotten = true
 	if m.backup != "" && r.plan.IntN(2) == 0 {
 		r.note("%s is restored from its backup", m.name)

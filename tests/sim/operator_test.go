@@ -85,6 +85,7 @@ func (r *run) repair() {
 		}
 		return err
 	}})
+	r.endDisputes()
 	r.awaitVoters()
 }
 
@@ -95,13 +96,13 @@ func (r *run) intervene(candidate *machine, isLate bool) {
 	case leader != nil && len(r.weak) > 0 && candidate.hasForeignBackup():
 		candidate.stop()
 		r.note("%s begins again in an empty directory", candidate.name)
-		check(os.RemoveAll(candidate.dir))
+		candidate.wipe()
 		candidate.start()
 	case leader != nil && leader.Status().Replication.Acks != r.acks && leader.Status().Replication.RestoreAcks == 0:
 		_ = leader.command("SetAcks as configured", func(ctx context.Context, p *process) error {
 			return p.SetAcks(ctx, r.acks)
 		})
-	case isLate && !r.isSafe(time.Now()):
+	case isLate && r.mayLose(time.Now()):
 		if leader != nil {
 			candidate = leader.machine
 		}
@@ -131,7 +132,7 @@ func (r *run) archiveHistory(p *process) {
 	}
 }
 
-// archiveLosses ends the fault messages-lost, which only a weakened group may have.
+// archiveLosses ends the fault messages-lost, which a group may have only after an excused loss.
 func (r *run) archiveLosses(p *process) {
 	r.archiveHistory(p)
 	isLoss := func(f replication.Fault) bool { return f.Name == "messages-lost" }
@@ -139,10 +140,10 @@ func (r *run) archiveLosses(p *process) {
 	if !slices.ContainsFunc(faults, isLoss) {
 		return
 	}
-	if !slices.ContainsFunc(r.weak, func(w period) bool { return w.to.IsZero() || w.to.After(r.round.began) }) {
+	if !r.wasWeak(period{from: r.round.began}) {
 		r.abort("keeps-place", "%s: %v", p.name, faults)
 	}
-	r.round.isLossReported = true
+	r.round.reporters = append(r.round.reporters, p.machine)
 	files, err := filepath.Glob(filepath.Join(p.dir, "warmlog/quarantine/*"))
 	check(err)
 	for _, file := range files {

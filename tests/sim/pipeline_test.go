@@ -28,6 +28,7 @@ type asyncCall struct {
 	placed                []warmlog.Appended
 	err                   error
 	isAccepted, isSecured bool
+	origins               []origin // of placed
 }
 
 // pipe appends about a number of messages without waiting for each. It does not repeat one that may be stored.
@@ -82,6 +83,10 @@ func (l *pipeline) answer(index int, placed []warmlog.Appended, err error) {
 	}
 	call := l.calls[index]
 	call.placed, call.err = placed, err
+	l.r.observe()
+	for _, result := range placed {
+		call.origins = append(call.origins, l.p.originOf(result.PhysicalOffset+int64(result.Size)))
+	}
 	if err == nil && !l.p.isDead {
 		l.take(call)
 		l.checkVisible(l.p, place{l.queue, l.last.QueueOffset})
@@ -102,7 +107,7 @@ func (l *pipeline) take(call *asyncCall) {
 			l.fail("async-order", "%s is at %d, after %d", call.ids[i], result.QueueOffset, l.last.QueueOffset)
 		}
 		l.last = result
-		l.acknowledge(call.ids[i], result)
+		l.noteAppend(call.ids[i], result, call.origins[i])
 	}
 }
 

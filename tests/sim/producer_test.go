@@ -5,10 +5,12 @@ package sim_test
 import (
 	"context"
 	"errors"
+	"math"
 	"math/rand/v2"
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
 )
@@ -57,24 +59,22 @@ func (t *topic) send() (id string, err error) {
 
 // sendMessage appends a message in one of the ways that a node offers.
 func (t *topic) sendMessage(m *message.Message, id string) error {
-	var result warmlog.Appended
-	err := t.store(id, m.UniqueKey != "", func(ctx context.Context, p *process) (mayBeStored bool, err error) {
-		result, err = oneOf(appendOne, appendOne, appendFlushed, appendAsync)(ctx, p, m)
+	return t.store(id, m.UniqueKey != "", func(ctx context.Context, p *process) (mayBeStored bool, err error) {
+		result, err := oneOf(appendOne, appendOne, appendFlushed, appendAsync)(ctx, p, m)
+		if err == nil {
+			t.acknowledgeAt(p, id, result)
+		}
 		if err == nil && !t.isRenumbered {
 			t.checkVisible(p, place{result.QueueID, result.QueueOffset})
 		}
 		return result.Size > 0, err
 	})
-	if err == nil {
-		t.acknowledge(id, result)
-	}
-	return err
 }
 
 // checkVisible checks that the readers at a master find a message whose append has succeeded.
 func (t *topic) checkVisible(p *process, at place) {
 	b, err := t.boundsAt(p.Store(), at.queue)
-	if err == nil && b.end <= at.offset && p.isCurrentMaster() && t.r.isSafe(time.Now()) {
+	if err == nil && t.r.judges("shows", !p.isCurrentMaster()) && b.end <= at.offset {
 		t.fail("shows", "%s has acknowledged %v, but its queue ends at %d", p.name, at, b.end)
 	}
 }
@@ -88,14 +88,19 @@ func (t *topic) store(id string, hasKey bool, attempt write) error {
 	r, began, limit, mustAccept := t.r, time.Now(), t.r.round.maxPause, t.r.round.mustAccept
 	var isUncertain bool
 	var last error
+	lowest := int64(math.MaxInt64) // of the physical offsets at which an attempt may have stored the message
 	err := r.atMaster(func(ctx context.Context, p *process) error {
 		if isUncertain && !hasKey {
 			return finalError{last}
 		}
-		if isUncertain && r.mayForgetKeys() {
-			t.r.mayRepeat[id] = true
-		}
+		end := p.logEnd()
 		mayBeStored, err := attempt(ctx, p)
+		if isUncertain && (mayBeStored || p.isDead) && p.mayForgetKey(began, lowest) {
+			r.mayRepeat[id] = true
+		}
+		if mayBeStored || !errors.Is(err, warmlog.ErrRole) {
+			lowest = min(lowest, end)
+		}
 		isUncertain = isUncertain || mayBeStored || p.isDead || errors.Is(err, warmlog.ErrFailed)
 		if err == nil {
 			last = errDown // the answer is lost if another attempt follows
@@ -117,14 +122,13 @@ func (t *topic) store(id string, hasKey bool, attempt write) error {
 	return err
 }
 
-// mayForgetKeys reports whether a node may have forgotten a key within its window, for one of the causes of the
-// condition deduplication-shortened.
-func (r *run) mayForgetKeys() bool {
-	return r.limits.isSet || r.hasWrongClocks() || r.round.hasCorruption
+// mayForgetKey reports whether a node may have forgotten a key that was stored after a time and a physical offset, for
+// one of the causes of the condition deduplication-shortened.
+func (p *process) mayForgetKey(since time.Time, physical int64) bool {
+	r := p.r
+	isDeleted := r.limits.isSet && parts.Of(p.Store()).Log.Min() > physical
+	return isDeleted || !r.hasSteadyClock(period{from: since}) || r.round.hasCorruption && r.round.damaged == p.machine
 }
-
-// hasWrongClocks reports whether a clock has ever been set.
-func (r *run) hasWrongClocks() bool { return !r.lastStep.IsZero() }
 
 func appendOne(ctx context.Context, p *process, m *message.Message) (warmlog.Appended, error) {
 	return p.Append(ctx, m)

@@ -41,7 +41,7 @@ type reader struct {
 
 type durableCommit struct {
 	offset int64
-	at     time.Time
+	at     moment
 }
 
 // reader adds a group that must get each message of the topic, or a report of its loss.
@@ -95,7 +95,7 @@ func (g *reader) receive(p *process, records ...message.View) {
 	all := make([]placed, len(records))
 	for i := range records {
 		all[i] = placedOf(&records[i])
-		g.see(all[i])
+		g.seeAt(p, &records[i])
 		g.checkHeaders(&records[i])
 		g.got[all[i]], g.gotAt[all[i].place] = time.Now(), time.Now()
 	}
@@ -105,14 +105,17 @@ func (g *reader) receive(p *process, records ...message.View) {
 // flushed notes that the master has made a commit durable.
 func (g *reader) flushed(p *process, next place) {
 	if !p.isDead {
-		g.durable[next.queue] = durableCommit{next.offset, time.Now()}
+		g.durable[next.queue] = durableCommit{next.offset, p.now()}
 	}
 }
 
 // continuesAt checks that the offset of the group at a master is not below its durable commit.
 func (g *reader) continuesAt(p *process, at place, asked time.Time) {
-	c, r := g.durable[at.queue], g.r
-	if at.offset < c.offset && c.at.Before(asked) && r.isSafe(c.at) && p.isCurrentMaster() {
+	c, isFlushed := g.durable[at.queue]
+	if !isFlushed || !c.at.Before(asked) || !p.isCurrentMaster() {
+		return
+	}
+	if g.r.judges("durable-commit", !c.at.isSafe()) && at.offset < c.offset {
 		g.fail("durable-commit", "%s is at %v at %s, but had flushed %d", g.group, at, p.name, c.offset)
 	}
 }
@@ -127,25 +130,41 @@ func (g *reader) lose(p *process, from place, count int64) {
 		g.reported[at] = true
 	}
 	last := place{from.queue, from.offset + count - 1}
-	if g.mayBeGone(last) {
-		return
-	}
 	_, wasConsumed := g.gotAt[last]
-	if wasConsumed && g.isMovedBack && !g.r.hasArchive() {
-		return // to messages that retention has deleted since
+	w := g.removal(last)
+	if w == unwarranted && g.r.limits.removesUnread {
+		g.checkHistory(p, last)
 	}
-	for _, other := range g.r.machines {
-		if g.r.limits.removesUnread && g.r.mustAsk(p, other) && g.has(other, last) {
-			g.fail("skips-history", "%s tells %s that %v is lost, but %s has it", p.name, g.group, last, other.name)
-		}
-	}
-	if wasConsumed && g.hasGoneBack {
+	switch {
+	case wasConsumed && g.isMovedBack && !g.r.hasArchive(): // to messages that retention has deleted since
+		w = warranted
+	case w == unwarranted && wasConsumed && g.hasGoneBack:
 		g.fail("false-gap-after-return", "%s tells %s that %d messages from %v are lost", p.name, g.group, count, from)
 		return
+	case g.r.limits.removesUnread && !g.r.hasArchive(): // keeps-messages checks those limits
+		w = warranted
+	case w == unwarranted && g.expires != nil:
+		w = g.removalAt(p, last)
 	}
-	if !g.r.limits.removesUnread || g.r.hasArchive() {
+	if g.r.judges("false-gap", w == possible) && w == unwarranted {
 		g.fail("false-gap", "%s tells %s that %d messages from %v are lost", p.name, g.group, count, from)
 	}
+}
+
+// checkHistory checks that no node has a message which a limit has removed, and which a node has reported as lost.
+func (g *reader) checkHistory(p *process, last place) {
+	var isExcused bool
+	for _, other := range g.r.machines {
+		mustAsk := g.r.mustAsk(p, other)
+		if !mustAsk && other.serving == nil || !g.has(other, last) {
+			continue
+		}
+		if mustAsk {
+			g.fail("skips-history", "%s tells %s that %v is lost, but %s has it", p.name, g.group, last, other.name)
+		}
+		isExcused = isExcused || !mustAsk
+	}
+	g.r.judges("skips-history", isExcused)
 }
 
 // skipCorrupt notes that a node has passed corrupt records. Only one node at a time has any.

@@ -4,8 +4,7 @@ package sim_test
 
 import (
 	"fmt"
-	"maps"
-	"time"
+	"slices"
 )
 
 // These rules hold for each topic.
@@ -40,7 +39,7 @@ func (r *run) mayBeginApart(one, other *process) bool {
 	if r.hasArchive() {
 		return r.limits.removesUnread
 	}
-	return r.limits.isSet || len(r.weak) > 0 && one.Store().Stats().Min != other.Store().Stats().Min
+	return r.limits.isSet || r.wasWeak(period{from: r.began}) && one.Store().Stats().Min != other.Store().Stats().Min
 }
 
 // compare reads the topic at all nodes, and checks its rules.
@@ -48,10 +47,16 @@ func (t *topic) compare() {
 	if t.isRenumbered {
 		clear(t.seen)
 	}
+	for at, s := range t.seen { // before the nodes confirm the messages that they still have
+		t.judge(s)
+		s.isJudged = true
+		t.seen[at] = s
+	}
 	t.compareNodes()
 	t.checkPlaces()
 	t.checkLosses()
 	t.checkOnce()
+	t.checkArrivals()
 	for _, g := range t.readers {
 		g.checkDeliveries()
 	}
@@ -59,6 +64,7 @@ func (t *topic) compare() {
 
 // compareNodes checks that all nodes have the same message at a place.
 func (t *topic) compareNodes() {
+	var isApart bool
 	for queue := range t.queues {
 		found := map[place]string{}
 		for i, p := range t.r.running() {
@@ -66,6 +72,7 @@ func (t *topic) compareNodes() {
 			if err != nil {
 				t.fail("reads", "%s: queue %d: %v", p.name, queue, err)
 			}
+			isApart = isApart || i > 0 && b.first != t.bounds[queue].first
 			if i == 0 || b.first < t.bounds[queue].first {
 				t.bounds[queue] = b
 			}
@@ -79,68 +86,78 @@ func (t *topic) compareNodes() {
 			t.checkFirst(p, place{queue, b.first})
 		}
 	}
+	if isApart && !t.r.limits.isSet {
+		t.r.excuseCheck("agree")
+	}
 }
 
 // checkFirst checks where a queue begins at a node: after each trim, and not after a message that had to stay.
 func (t *topic) checkFirst(p *process, first place) {
 	for below, done := range t.trimDone {
-		if below.queue == first.queue && first.offset < below.offset && t.r.isSafe(done) && !t.isRenumbered {
+		if below.queue == first.queue && first.offset < below.offset && done.isSafe() && !t.isRenumbered {
 			t.fail("keeps-trim", "%s begins at %v, but was trimmed below %v", p.name, first, below)
 		}
 	}
 	t.checkRemoval(p, place{first.queue, first.offset - 1})
 }
 
-// checkRemoval checks that a node had a reason to remove a message.
-func (t *topic) checkRemoval(p *process, last place) {
-	keepsAll := !t.r.limits.isSet || t.r.hasArchive()
-	if last.offset >= 0 && !t.mayBeGone(last) && !t.trimsConsumed && keepsAll {
-		t.fail("keeps-messages", "%s has removed %v", p.name, last)
-	}
-}
-
 // checkPlaces checks that no queue ends before a message that a client has seen.
 func (t *topic) checkPlaces() {
 	for at, s := range t.seen {
-		if at.offset >= t.bounds[at.queue].end && t.r.isSafe(s.at) {
+		if at.offset >= t.bounds[at.queue].end && t.r.isKept(s) {
 			t.fail("keeps-place", "%v had %s, but the queue ends at %d", at, s.id, t.bounds[at.queue].end)
 		}
 	}
 }
 
-// checkLosses checks that a node has reported it if acknowledged messages were lost. A node cannot know what its disk
-// has lost.
+// checkLosses checks that a master has reported it if messages were lost that it had acknowledged. It cannot know of
+// those that its disk has lost.
 func (t *topic) checkLosses() {
-	acknowledged := t.acknowledged
+	acknowledged, reporters := t.acknowledged, t.r.round.reporters
 	t.acknowledged = nil
-	if round := &t.r.round; round.isLossReported || round.damaged != nil || t.isRenumbered {
+	if t.isRenumbered {
 		return
 	}
 	for _, m := range acknowledged {
-		if id, ok := t.safe(m.place); ok && id != m.id || m.offset >= t.bounds[m.queue].end {
-			t.fail("reports-loss", "%s at %v was acknowledged and is lost, but no node has the fault", m.id, m.place)
+		id, isKnown := t.safe(m.place)
+		isLost := isKnown && id != m.id || m.offset >= t.bounds[m.queue].end
+		isReported, isExcused := len(reporters) > 0, isLost && t.r.round.damaged != nil
+		if m.reign != nil {
+			isExcused = m.isLost() && m.end > m.reign.intact
+			isReported = slices.Contains(reporters, m.reign.machine)
+		}
+		if t.r.judges("reports-loss", isExcused && !isReported) && isLost && !isReported {
+			t.fail("reports-loss", "%s at %v was acknowledged and is lost, but its master has no fault", m.id, m.place)
 		}
 	}
 }
 
-// checkOnce checks that no message is stored twice, and that the awaited ones have arrived.
+// checkOnce checks that no message is stored twice.
 func (t *topic) checkOnce() {
 	counts := t.counts()
 	for _, id := range sortedKeys(counts) {
+		if t.r.isNew(id) {
+			t.r.judges("once", t.r.mayRepeat[id])
+		}
 		if counts[id] > 1 && !t.r.mayRepeat[id] {
 			t.fail("once", "%s is stored %d times", id, counts[id])
 		}
 	}
-	if missing := t.missing(counts); len(missing) > t.unknown() {
-		t.fail("arrives", "%v never arrived; %d messages were removed unseen", missing, t.unknown())
-	}
 }
 
-// missing returns the awaited messages that no client has seen.
-func (t *topic) missing(counts map[string]int) []string {
-	missing := maps.Clone(t.awaited)
-	maps.DeleteFunc(missing, func(id string, at time.Time) bool { return counts[id] > 0 || !t.r.isSafe(at) })
-	return sortedKeys(missing)
+// checkArrivals checks that the awaited messages have arrived. Each message that was removed unseen excuses one.
+func (t *topic) checkArrivals() {
+	counts, unknown := t.counts(), t.unknown()
+	for _, id := range sortedKeys(t.awaited) {
+		isExcused := !t.awaited[id].isSafe()
+		if !isExcused && counts[id] == 0 && unknown > 0 {
+			isExcused, unknown = true, unknown-1
+		}
+		if t.r.judges("arrives", isExcused) && counts[id] == 0 {
+			t.fail("arrives", "%s has never arrived; %d messages were removed unseen", id, t.unknown())
+		}
+	}
+	clear(t.awaited)
 }
 
 // checkDeliveries checks that the group has got each message, or a report of its loss.
@@ -152,21 +169,36 @@ func (g *reader) checkDeliveries() {
 	for queue, b := range g.bounds {
 		for offset := g.maySkip[queue]; offset < b.end; offset++ {
 			at := place{int32(queue), offset}
-			_, hasGot := g.gotAt[at]
-			id, isKnown := g.safe(at)
-			if isKnown {
-				_, hasGot = g.got[placed{at, id}]
+			w := g.delivery(at)
+			if offset >= g.formerEnds[queue] {
+				g.r.judges("no-skip", w == possible)
 			}
-			if g.rejects != nil && (!isKnown || g.rejects(id)) {
-				continue
-			}
-			isGone := offset < b.first && (g.mayBeGone(at) || g.r.limits.removesUnread)
-			switch {
-			case hasGot, g.reported[at], isGone && (g.isWorkQueue || g.isRenumbered):
-			case g.isWorkQueue && g.r.limits.removesUnread && g.mayHaveLeftOnlyOrdinary(at):
-			default:
-				g.fail(rule, "%s has never got %q at %v, and no report", g.group, id, at)
+			if w == unwarranted {
+				g.fail(rule, "%s has never got %q at %v, and no report", g.group, g.seen[at].id, at)
 			}
 		}
 	}
+}
+
+// delivery returns the warrant of the group to have passed a place.
+func (g *reader) delivery(at place) warrant {
+	_, hasGot := g.gotAt[at]
+	id, isKnown := g.safe(at)
+	if isKnown {
+		_, hasGot = g.got[placed{at, id}]
+	}
+	isRemoved := at.offset < g.bounds[at.queue].first
+	switch {
+	case hasGot, g.reported[at], isRemoved && g.isRenumbered:
+		return warranted
+	case g.rejects != nil:
+		return warrantOf(isKnown && g.rejects(id), !isKnown)
+	case !g.isWorkQueue:
+		return unwarranted
+	case isRemoved && g.r.limits.removesUnread && !g.r.hasArchive(): // keeps-messages checks those limits
+		return warranted
+	case isRemoved && g.mayBeGone(at):
+		return g.removal(at)
+	}
+	return warrantOf(false, g.r.limits.removesUnread && (isRemoved || g.mayHaveLeftOnlyOrdinary(at)))
 }

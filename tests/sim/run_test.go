@@ -51,7 +51,8 @@ type run struct {
 	round      round
 	weak       []period             // in which the group may lose what it has acknowledged
 	lastEpoch  int64                // the highest in which a master has accepted messages
-	lastStep   time.Time            // of a clock
+	reigns     []*reign             // in the order of their beginnings
+	observed   time.Time            // when the simulation has last looked at the logs
 	busy       int                  // operations under way
 	born       map[string]time.Time // when each message was made, by ID
 	messages   int                  // that were made
@@ -72,17 +73,14 @@ type round struct {
 	maxPause   time.Duration // of a producer; 0: no limit
 	mustAccept bool          // the master refuses no append
 	damaged    *machine      // has lost records that it had acknowledged
+	reporters  []*machine    // have had the fault messages-lost
 
 	hasFault            bool
 	hasCorruption       bool
 	hasLostMaster       bool // in a drill
-	isLossReported      bool
 	areClientsPaused    bool
 	areConsumersStopped bool
 }
-
-// period is a time span. An open one has no end.
-type period struct{ from, to time.Time }
 
 func newRun(seed uint64) *run {
 	plan := rand.New(rand.NewPCG(seed, 0))
@@ -148,35 +146,6 @@ func collectGarbage() {
 // upTo returns a time by the plan.
 func (r *run) upTo(limit time.Duration) time.Duration {
 	return time.Duration(r.plan.Int64N(int64(limit)))
-}
-
-// weaken notes that the group may lose what it has acknowledged since a time, until the round has settled.
-func (r *run) weaken(since time.Time, why string) {
-	r.note("messages may be lost: %s", why)
-	r.weak = append(r.weak, period{from: since})
-}
-
-// isSafe reports whether the group must keep what a client has seen at a time.
-func (r *run) isSafe(seen time.Time) bool {
-	return !slices.ContainsFunc(r.weak, func(p period) bool {
-		return !seen.Before(p.from) && (p.to.IsZero() || seen.Before(p.to))
-	})
-}
-
-// wasWeak reports whether the group could lose messages at any time of a period.
-func (r *run) wasWeak(in period) bool {
-	return slices.ContainsFunc(r.weak, func(p period) bool {
-		return (in.to.IsZero() || p.from.Before(in.to)) && (p.to.IsZero() || in.from.Before(p.to))
-	})
-}
-
-// endWeakness is called when all nodes have the same log on disk.
-func (r *run) endWeakness() {
-	for i := range r.weak {
-		if r.weak[i].to.IsZero() {
-			r.weak[i].to = time.Now()
-		}
-	}
 }
 
 // except returns the other machines.

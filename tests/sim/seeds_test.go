@@ -167,11 +167,14 @@ func TestSeeds(t *testing.T) {
 		}
 	}
 	var simulated, processor time.Duration
-	excused := map[string][]uint64{}
+	excused, checks := map[string][]uint64{}, tally{}
 	newSimulator(t, nil).runAll(t.Context(), max(first, 1), count, func(r result) bool {
 		simulated, processor = simulated+r.Simulated, processor+r.processor
 		for _, name := range r.Excused {
 			excused[name] = append(excused[name], r.seed)
+		}
+		for rule, c := range r.Checks {
+			checks.add(rule, c)
 		}
 		if r.Broken != "" {
 			t.Error(r.failure())
@@ -182,6 +185,7 @@ func TestSeeds(t *testing.T) {
 	})
 	t.Logf("%d seeds have simulated %v in %v of processor time; seeds with known faults: %v",
 		count, simulated.Round(time.Second), processor.Round(time.Second), excused)
+	t.Logf("the checks of all seeds:\n%v", checks)
 }
 
 // TestSeedsRepeat runs seeds several times at once, so that the runs also disturb each other.

@@ -37,6 +37,9 @@ func (r *run) rule(check rule) { r.rules = append(r.rules, check) }
 // await waits until the running nodes, or the master alone, have reached goals at the same time.
 func (r *run) await(nodes func() []*process, goals ...goal) {
 	began := time.Now()
+	for _, g := range goals {
+		r.judges(g.name, false)
+	}
 	for i, reached := 0, 0; reached < len(goals); {
 		g := goals[i]
 		err := g.checkAt(nodes())
@@ -47,7 +50,9 @@ func (r *run) await(nodes func() []*process, goals ...goal) {
 		if time.Since(began) > goalLimit {
 			r.noteNodes()
 			r.fail(violation{g.name, g.topic, fmt.Sprintf("not reached in %v: %v", goalLimit, err)})
-			r.finish("") // it was excused, but later rules depend on it
+			// A known fault excuses this goal, but not the others.
+			goals, i, reached = slices.Delete(slices.Clone(goals), i, i+1), 0, 0
+			continue
 		}
 		reached = 0
 		if g.isUrgent {
@@ -112,6 +117,9 @@ func (r *run) settle() {
 	r.endWeakness()
 	r.await(r.running, r.agreement()...)
 	r.await(r.running, goal{name: "no-fault", check: r.hasNoFault}, follows)
+	if slices.ContainsFunc(r.running(), hasForgottenKeys) && !r.limits.isSet {
+		r.excuseCheck("no-fault")
+	}
 	for _, t := range r.topics {
 		t.compare()
 	}
@@ -120,6 +128,9 @@ func (r *run) settle() {
 	}
 	for _, check := range r.rules {
 		check()
+	}
+	for _, t := range r.topics {
+		t.endRound()
 	}
 	r.await(r.running, goal{name: "files", check: verify})
 	if r.plan.IntN(2) == 0 {
@@ -176,7 +187,7 @@ func (r *run) hasNoFault(p *process) error {
 func (r *run) isExpected(p *process, c warmlog.Condition) bool {
 	switch c.Name {
 	case warmlog.DeduplicationShortened:
-		return r.mayForgetKeys()
+		return r.limits.isSet || r.hasWrongClocks() || r.round.hasCorruption
 	case warmlog.ArchiveIncomplete:
 		return r.archive.mayHaveDropped(r.began)
 	case warmlog.KeptUnread:
@@ -185,6 +196,11 @@ func (r *run) isExpected(p *process, c warmlog.Condition) bool {
 		return r.awaitsCopyOfJournal(p)
 	}
 	return false
+}
+
+func hasForgottenKeys(p *process) bool {
+	isShortened := func(c warmlog.Condition) bool { return c.Name == warmlog.DeduplicationShortened }
+	return slices.ContainsFunc(p.Store().Stats().Conditions, isShortened)
 }
 
 // awaitsCopyOfJournal reports whether a node is a slave whose master need not have copied the journal yet. Unless its

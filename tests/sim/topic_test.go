@@ -4,6 +4,7 @@ package sim_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,17 +29,17 @@ type topic struct {
 	used   int32 // the others get their first message later
 
 	seen map[place]sighting // the latest message at each place
-	// awaited are the messages that the topic must get once, such as timers. The time is when that was acknowledged.
-	awaited map[string]time.Time
+	// awaited are the messages that the topic must get in this round, such as timers, with their acknowledgements.
+	awaited map[string]moment
 	// acknowledged are the appends of this round.
-	acknowledged []placed
+	acknowledged []acknowledgement
 	sizes        map[string]int64 // of the records of all acknowledged appends, by ID
 
 	// trimAsked has the highest trim of each queue that a client has tried, and trimDone those that have succeeded.
 	trimAsked []int64
-	trimDone  map[place]time.Time
-	// expires reports whether the topic may remove a message by itself. nil: it keeps all.
-	expires func(place) bool
+	trimDone  map[place]moment
+	// expires returns the warrant of the topic to remove a message by itself. nil: it keeps all.
+	expires func(place) warrant
 	// trimsConsumed is set if it removes the messages that all its groups have consumed.
 	trimsConsumed bool
 	// isRenumbered is set if deletions give its offsets to other messages.
@@ -48,6 +49,8 @@ type topic struct {
 	readers    []*reader
 	// As of the last comparison, bounds are those of each queue at the node with the longest history.
 	bounds []bounds
+	// formerEnds are the ends of the queues after the last round.
+	formerEnds []int64
 }
 
 type place struct {
@@ -62,9 +65,19 @@ type placed struct {
 	id string
 }
 
+// sighting is a message that a client has found at a place.
 type sighting struct {
 	id string
-	at time.Time // the first one, or a later one that run.isSafe accepts
+	at time.Time
+	// origin is that of its record. Without one, only the time tells whether it can be lost.
+	origin
+	isJudged bool // the tally has it
+}
+
+// acknowledgement is an append that has succeeded.
+type acknowledgement struct {
+	placed
+	origin
 }
 
 type bounds struct{ first, end int64 }
@@ -73,9 +86,9 @@ type bounds struct{ first, end int64 }
 func (r *run) topic(name string, queues int32) *topic {
 	t := &topic{
 		r: r, name: name, queues: queues, used: min(queues, 2), seen: map[place]sighting{},
-		awaited: map[string]time.Time{}, sizes: map[string]int64{},
-		trimAsked: make([]int64, queues), trimDone: map[place]time.Time{},
-		bounds: make([]bounds, queues),
+		awaited: map[string]moment{}, sizes: map[string]int64{},
+		trimAsked: make([]int64, queues), trimDone: map[place]moment{},
+		bounds: make([]bounds, queues), formerEnds: make([]int64, queues),
 	}
 	r.topics = append(r.topics, t)
 	return t
@@ -137,24 +150,57 @@ func idOf(v *message.View) string {
 func placedOf(v *message.View) placed { return placed{place{v.QueueID(), v.QueueOffset()}, idOf(v)} }
 
 // see notes that a client has found a message at a place.
-func (t *topic) see(m placed) {
+func (t *topic) see(m placed) { t.noteSighting(m, origin{}) }
+
+// seeAt is see for a record that a node has just returned, so that only the loss of this very record excuses it.
+func (t *topic) seeAt(p *process, v *message.View) {
+	t.r.observe()
+	t.noteSighting(placedOf(v), p.originOf(v.PhysicalOffset()+int64(v.Size())))
+}
+
+func (t *topic) noteSighting(m placed, from origin) {
 	old, isKnown := t.seen[m.place]
-	switch now := time.Now(); {
-	case isKnown && old.id == m.id:
-		if t.r.isSafe(now) && !t.r.isSafe(old.at) {
-			t.seen[m.place] = sighting{m.id, now}
+	next := sighting{id: m.id, at: time.Now(), origin: from}
+	switch {
+	case !isKnown:
+	case old.id == m.id:
+		isBetter := !t.r.isKept(old) || old.reign == nil && from.reign != nil && t.r.mayLose(old.at)
+		if !isBetter || !t.r.isKept(next) {
+			old.end = cmp.Or(old.end, from.end)
+			next = old
 		}
-	case isKnown && t.r.isSafe(old.at) && !t.isRenumbered:
-		t.fail("keeps-place", "%v had %s, and now has %s", m.place, old.id, m.id)
+		next.isJudged = old.isJudged
+	case t.isRenumbered:
+	case !t.r.isKept(old):
+		t.judge(old)
+	case !t.r.isKept(next): // a replaced master still shows its own message
+		t.judge(next)
+		return
 	default:
-		t.seen[m.place] = sighting{m.id, now}
+		t.fail("keeps-place", "%v had %s, and now has %s", m.place, old.id, m.id)
 	}
+	t.seen[m.place] = next
+}
+
+// judge counts a sighting as a check of the rule "keeps-place", unless the tally has it.
+func (t *topic) judge(s sighting) {
+	if !s.isJudged {
+		t.r.judges("keeps-place", !t.r.isKept(s))
+	}
+}
+
+// isKept reports whether the group must still have a message at the place of a sighting.
+func (r *run) isKept(s sighting) bool {
+	if s.reign == nil {
+		return r.isSafe(s.at)
+	}
+	return !r.mayLose(s.at) || !s.isLost()
 }
 
 // safe returns the message at a place, if that cannot have been lost since a client saw it.
 func (t *topic) safe(at place) (id string, ok bool) {
 	s, ok := t.seen[at]
-	return s.id, ok && t.r.isSafe(s.at)
+	return s.id, ok && t.r.isKept(s)
 }
 
 // places returns the places with safe messages, in order.
@@ -171,13 +217,35 @@ func (t *topic) places() []placed {
 	return all
 }
 
-// unknown returns the number of messages that were removed before a client has seen them for sure.
-func (t *topic) unknown() int {
-	n := -len(t.places())
-	for _, b := range t.bounds {
-		n += int(b.end)
+// unknown returns the number of messages of this round that were removed before a client has seen them for sure.
+func (t *topic) unknown() (n int) {
+	for queue, b := range t.bounds {
+		from := t.formerEnds[queue]
+		if t.isRenumbered { // only the operator trims such a topic, between two rounds
+			from = t.trimAsked[queue]
+		}
+		for offset := from; offset < b.end; offset++ {
+			if _, ok := t.safe(place{int32(queue), offset}); !ok {
+				n++
+			}
+		}
 	}
 	return n
+}
+
+// isNew reports whether a message was made in this round.
+func (r *run) isNew(id string) bool { return !r.born[id].Before(r.round.began) }
+
+// endRound is called when all rules have judged the messages of a round.
+func (t *topic) endRound() {
+	for _, done := range t.trimDone {
+		if done.After(t.r.round.began) && !t.isRenumbered {
+			t.r.judges("keeps-trim", !done.isSafe())
+		}
+	}
+	for queue, b := range t.bounds {
+		t.formerEnds[queue] = b.end
+	}
 }
 
 // counts returns how often the topic has had each message.
@@ -189,18 +257,24 @@ func (t *topic) counts() map[string]int {
 	return counts
 }
 
-// mayBeGone reports whether a trim, a deletion or an age may have removed a message that a group has not read.
-func (t *topic) mayBeGone(at place) bool {
-	isExpired := t.expires != nil && t.expires(at)
-	return at.offset < t.trimAsked[at.queue] || t.isRenumbered || isExpired || t.r.archive.mayLack(t, at)
+// acknowledge notes the result of a successful append at an unknown node. acknowledgeAt allows fewer excuses.
+func (t *topic) acknowledge(id string, result warmlog.Appended) { t.noteAppend(id, result, origin{}) }
+
+// acknowledgeAt notes an append that has just succeeded at a node. The promise holds even if the answer is lost.
+func (t *topic) acknowledgeAt(p *process, id string, result warmlog.Appended) {
+	if !p.isDead {
+		t.r.observe()
+		t.noteAppend(id, result, p.originOf(result.PhysicalOffset+int64(result.Size)))
+	}
 }
 
-// acknowledge notes the result of a successful append.
-func (t *topic) acknowledge(id string, result warmlog.Appended) {
-	m := placed{place{result.QueueID, result.QueueOffset}, id}
-	t.r.log("%s: %s is at %v, physical %d", t.name, id, m.place, result.PhysicalOffset)
-	t.see(m)
-	t.acknowledged, t.sizes[id] = append(t.acknowledged, m), int64(result.Size)
+func (t *topic) noteAppend(id string, result warmlog.Appended, from origin) {
+	ack := acknowledgement{placed{place{result.QueueID, result.QueueOffset}, id}, from}
+	t.noteSighting(ack.placed, from)
+	if !slices.Contains(t.acknowledged, ack) { // a retry gets the same answer
+		t.acknowledged, t.sizes[id] = append(t.acknowledged, ack), int64(result.Size)
+	}
+	t.r.log("%s: %s is at %v, physical %d", t.name, id, ack.place, result.PhysicalOffset)
 }
 
 // trim removes the messages of a queue below an offset.
@@ -209,15 +283,15 @@ func (t *topic) trim(ctx context.Context, p *process, below place) error {
 	err := p.Trim(ctx, t.name, below.queue, below.offset)
 	if err == nil && !p.isDead {
 		t.r.log("%s: %s is trimmed below %v", p.name, t.name, below)
-		t.noteTrim(below)
+		t.noteTrim(p, below)
 	}
 	return err
 }
 
 // noteTrim notes that the messages below a place must not come back.
-func (t *topic) noteTrim(below place) {
-	if old, isRepeated := t.trimDone[below]; !isRepeated || !t.r.isSafe(old) {
-		t.trimDone[below] = time.Now()
+func (t *topic) noteTrim(p *process, below place) {
+	if !t.trimDone[below].isSafe() {
+		t.trimDone[below] = p.now()
 	}
 }
 
