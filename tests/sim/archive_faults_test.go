@@ -41,7 +41,7 @@ func drillBadBucket(r *run, master, slave *machine) {
 		master.spoilBucket()
 		r.round.areConsumersStopped = false
 	})
-	if r.plan.IntN(2) == 0 {
+	if r.plan.IntN(2) == 0 && r.allowsDrill("lost-master") {
 		drillLostMaster(r, master, slave)
 	}
 }

@@ -20,7 +20,13 @@ const (
 	window      = 25 * time.Second // of deduplication; longer than any client retries
 )
 
-var errDown = errors.New("the node is down")
+// lostAnswers is the number of requests for each one whose answer is lost although the node lives.
+const lostAnswers = 30
+
+var (
+	errDown       = errors.New("the node is down")
+	errLostAnswer = errors.New("the connection has broken before the answer")
+)
 
 // request is what a client asks of a node.
 type request = func(context.Context, *process) error
@@ -93,7 +99,8 @@ func (r *run) dawdle(ctx context.Context) {
 	}
 }
 
-// call sends a request to a node. Its answer is lost if the process dies.
+// call sends a request to a node. Its answer is lost if the process dies, and now and then by chance: the node has
+// then executed the request, and the client cannot know that.
 func (m *machine) call(ctx context.Context, do request) error {
 	time.Sleep(latency)
 	p := m.serving
@@ -108,6 +115,10 @@ func (m *machine) call(ctx context.Context, do request) error {
 	m.r.observe()
 	if p.isDead {
 		return errDown
+	}
+	if chance(lostAnswers) && !m.r.round.areClientsPaused && !isOmitted("lost-answers") {
+		m.r.log("%s: an answer is lost", m.name)
+		return errLostAnswer
 	}
 	return err
 }
@@ -146,8 +157,13 @@ func (r *run) atMaster(do request) error {
 // atAnyNode sends a request to one of the nodes.
 func (r *run) atAnyNode(do request) error { return oneOf(r.machines...).call(r.ctx, do) }
 
-// named returns the machine with a client address.
-func (r *run) named(address string) *machine { return r.machines[address[0]-'a'] }
+// named returns the machine with a client address. The table of a client may name more nodes than the group has.
+func (r *run) named(address string) *machine {
+	if i := int(address[0] - 'a'); i < len(r.machines) {
+		return r.machines[i]
+	}
+	return &machine{r: r} // never runs
+}
 
 // newTable returns a client's table of the nodes.
 func newTable() *node.Table { return node.NewTable("a", "b", "c") }

@@ -50,6 +50,7 @@ const largeSegment = 4 << 20
 
 // config is the group that a seed selects.
 type config struct {
+	nodes      int
 	ttl        time.Duration // of the lease; 0: static mode
 	hasVoters  bool          // the nodes run the lease themselves
 	deadAfter  time.Duration
@@ -114,8 +115,8 @@ func (c *config) describe() string {
 	if c.hasVoters {
 		mode += " with voters"
 	}
-	text := fmt.Sprintf("%s, Acks %d, DeadAfter %v, flushed %v, segments of %d KiB, window %v\nfeatures:",
-		mode, c.acks, c.deadAfter, c.durability == warmlog.Flushed, c.segment>>10, c.window)
+	text := fmt.Sprintf("%d nodes, %s, Acks %d, DeadAfter %v, flushed %v, segments of %d KiB, window %v\nfeatures:",
+		c.nodes, mode, c.acks, c.deadAfter, c.durability == warmlog.Flushed, c.segment>>10, c.window)
 	for _, f := range c.features {
 		text += " " + f.name
 	}

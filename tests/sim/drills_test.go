@@ -29,6 +29,10 @@ var drills = []drill{
 	{"planned", drillPlannedChange, nil},
 	{"rolling-restart", drillRollingRestart, nil},
 	{"lost-master", drillLostMaster, nil},
+	{"lost-partner", drillLostPartner, func(r *run) bool { return r.nodes == 2 }},
+	{"lost-partner", drillLostPartner, func(r *run) bool { return r.nodes == 2 }},
+	{"lone-crash", drillLoneCrash, (*run).isLone},
+	{"lone-crash", drillLoneCrash, (*run).isLone},
 	{"lost-slave", drillLostSlave, nil},
 	{"unreachable-master", drillUnreachableMaster, func(r *run) bool { return r.hasLease() && r.acks > 0 }},
 	{"lost-files", drillLostFiles, nil},
@@ -60,7 +64,9 @@ var drills = []drill{
 }
 
 func (r *run) drill() {
-	fitting := slices.DeleteFunc(slices.Clone(drills), func(d drill) bool { return d.fits != nil && !d.fits(r) })
+	fitting := slices.DeleteFunc(slices.Clone(drills), func(d drill) bool {
+		return !r.allowsDrill(d.name) || d.fits != nil && !d.fits(r)
+	})
 	d, slave := pick(r.plan, fitting...), r.plan.IntN(2)
 	if isOmitted(d.name) {
 		return
@@ -70,7 +76,11 @@ func (r *run) drill() {
 	master := r.leader().machine
 	r.note("the drill %s begins", d.name)
 	r.round.hasFault = r.round.hasFault || d.name != "calm"
-	d.run(r, master, r.except(master)[slave])
+	var other *machine // a lone node has none
+	if others := r.except(master); len(others) > 0 {
+		other = others[slave%len(others)]
+	}
+	d.run(r, master, other)
 }
 
 // awaitHealth waits until the nodes have recovered from an earlier drill.
@@ -154,9 +164,7 @@ func drillPlannedChange(r *run, _, slave *machine) {
 // the same time, and restarts.
 func drillLostMaster(r *run, master, slave *machine) {
 	r.round.hasLostMaster = true
-	if !r.hasLease() && r.acks == 0 {
-		r.weaken(r.round.began, "the master waits for no slave")
-	}
+	r.weakenWithoutAcks()
 	limit := r.ttl + r.deadAfter + brief
 	switch r.plan.IntN(4) {
 	case 0:
@@ -300,9 +308,7 @@ func drillFullDisk(r *run, master, _ *machine) {
 	time.Sleep(r.upTo(6 * time.Second))
 	if r.plan.IntN(3) == 0 {
 		pick(r.plan, master.stop, func() { master.crash(false) })()
-		if !r.hasLease() && r.acks == 0 {
-			r.weaken(r.round.began, "the master waits for no slave")
-		}
+		r.weakenWithoutAcks()
 		master.start()
 	}
 	r.round.areConsumersStopped = false

@@ -41,9 +41,7 @@ var faults = []fault{
 func (r *run) storm() {
 	r.note("a storm begins")
 	r.round.isStorm, r.round.hasFault, r.round.traceFrom = true, true, r.trace.Len()
-	if !r.hasLease() && r.acks == 0 {
-		r.weaken(r.round.began, "the master waits for no slave")
-	}
+	r.weakenWithoutAcks()
 	for range 12 {
 		m := pick(r.plan, r.machines...)
 		if leader := r.leader(); r.plan.IntN(3) == 0 && leader != nil {
@@ -66,6 +64,9 @@ func (r *run) storm() {
 func (m *machine) replaceIfMaster(fail func()) {
 	r, leader := m.r, m.r.leader()
 	fail()
+	if r.isLone() {
+		return
+	}
 	successor, isNoticed, restarts := pick(r.plan, r.except(m)...), r.plan.IntN(4) > 0, r.plan.IntN(2) == 0
 	if leader != nil && leader.machine == m && !r.hasLease() && isNoticed {
 		_ = successor.promote()
@@ -83,7 +84,7 @@ func (m *machine) damage() bool {
 		return false
 	}
 	r.round.damaged = m
-	if r.acks == 0 && r.round.isStorm {
+	if r.isLone() || r.acks == 0 && r.round.isStorm {
 		r.weaken(r.round.began, "the master may be alone in its in-sync set")
 	}
 	return true
@@ -208,7 +209,7 @@ func (m *machine) setClock(skew time.Duration) {
 // changeAcks lowers or raises the number of slaves.
 func (m *machine) changeAcks() {
 	r := m.r
-	acks, isTemporary := pick(r.plan, 0, 0, 2), r.plan.IntN(2) == 0
+	acks, isTemporary := pick(r.plan, 0, 0, r.nodes-1), r.plan.IntN(2) == 0
 	leader := r.leader()
 	if r.acks == 0 || leader == nil {
 		return
@@ -242,6 +243,12 @@ func (m *machine) replaceDisk() {
 	})
 }
 
+// corruption is a record that was changed on disk.
+type corruption struct {
+	topic string
+	at    time.Time
+}
+
 // corruptRecord changes a byte of a record on disk, in its body or its magic code. Another node has the record, and
 // no limit deletes it there.
 func (m *machine) corruptRecord() {
@@ -265,6 +272,7 @@ func (m *machine) corruptOneOf(selects func(*message.View) bool, isInBody bool) 
 	}
 	time.Sleep(time.Second) // a node trusts the records that it has just written
 	var targets []int64
+	topics := map[int64]string{} // of the targets
 	for v, err := range p.Store().Records(r.ctx, p.Store().Stats().Min) {
 		if err != nil || v.PhysicalOffset() >= end {
 			break
@@ -278,6 +286,7 @@ func (m *machine) corruptOneOf(selects func(*message.View) bool, isInBody bool) 
 		} else {
 			targets = append(targets, v.PhysicalOffset()+atMagic)
 		}
+		topics[targets[len(targets)-1]] = string(v.Topic())
 	}
 	if len(targets) == 0 {
 		return
@@ -287,6 +296,7 @@ func (m *machine) corruptOneOf(selects func(*message.View) bool, isInBody bool) 
 		if s.From <= at && at < s.From+s.Size {
 			r.note("the log of %s is corrupt at %d", m.name, at)
 			r.round.hasCorruption = true
+			r.round.corruptions = append(r.round.corruptions, corruption{topics[at], time.Now()})
 			m.loseFrom(at)
 			m.flip(s.File, at-s.From)
 		}

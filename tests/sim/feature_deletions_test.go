@@ -60,7 +60,8 @@ func addDeletions(r *run) {
 				t.fail("deletes", "%s has outlasted a deletion", id)
 			}
 			isExcused := !r.isSafe(at) || counts[id] == 0 && unknown > 0
-			if r.born[id].After(lastEnded) && r.judges("keeps-messages", isExcused) && counts[id] == 0 {
+			mustStay := r.born[id].After(lastEnded) && r.born[id].After(t.lastTrim)
+			if mustStay && r.judges("keeps-messages", isExcused) && counts[id] == 0 {
 				t.fail("keeps-messages", "%s was made after the last deletion, and is gone", id)
 			}
 		}
@@ -96,7 +97,7 @@ func deleteTopic(t *topic) (done moment) {
 	_ = t.r.atMaster(func(ctx context.Context, p *process) error {
 		err := p.DeleteTopic(ctx, t.name)
 		if err == nil && !p.isDead {
-			done = p.now()
+			done = p.nowSynced()
 		}
 		if !errors.Is(err, warmlog.ErrRole) {
 			t.r.log("%s deletes %s: %v", p.name, t.name, err)

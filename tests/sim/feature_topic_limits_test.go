@@ -91,7 +91,7 @@ func (t *limitedTopic) change(ctx context.Context, p *process) error {
 	}
 	t.r.log("%s: %s has its new limits", p.name, t.name)
 	for _, first := range firsts {
-		t.noteTrim(p, first)
+		t.noteTrim(first, p.now())
 	}
 	if confirmed := p.now(); t.noteEnds() {
 		for _, former := range t.settings {

@@ -28,18 +28,14 @@ type workQueue struct {
 	// outcomes gets the results and the dead letters, at most one for each job. nil: the workers only acknowledge.
 	outcomes *topic
 	handles  map[*process]*group.Group
-	// finished are the jobs that were acknowledged, and invisible those that were taken.
-	finished  map[placed]jobStep
-	invisible map[placed]jobStep
+	// finished has the last acknowledgement of each job, and invisible its last receipt.
+	finished  map[placed]moment
+	invisible map[placed]moment
 	// secured has the last step of each job that a master has made safe.
-	secured map[placed]progress
-	takes   int // of jobs
-}
-
-// jobStep is a receipt or an acknowledgement that a master has given. Its reign is nil if that has ended meanwhile.
-type jobStep struct {
-	moment
-	reign *reign
+	secured  map[placed]progress
+	takes    int              // of jobs
+	receipts []moment         // of this round
+	records  map[placed]int64 // the physical offset of each job
 }
 
 // progress is the attempt in which a job was taken, or math.MaxInt if it was acknowledged.
@@ -65,7 +61,8 @@ func (t *topic) workers(name string, outcomes *topic) *workQueue {
 	r := t.r
 	w := &workQueue{
 		reader: t.reader(name), outcomes: outcomes, handles: map[*process]*group.Group{},
-		finished: map[placed]jobStep{}, invisible: map[placed]jobStep{}, secured: map[placed]progress{},
+		finished: map[placed]moment{}, invisible: map[placed]moment{}, secured: map[placed]progress{},
+		records: map[placed]int64{},
 		options: group.Options{Topics: []string{t.name}, AckWait: ackWait, Ordered: r.plan.IntN(5) == 0},
 	}
 	w.isWorkQueue = true
@@ -81,7 +78,7 @@ func (t *topic) workers(name string, outcomes *topic) *workQueue {
 		})
 	}
 	r.goal(goal{name: "drains", topic: t.name, needsSpace: w.options.Backoff != nil, check: w.hasNoLag})
-	r.rule(w.countAcknowledgements)
+	r.rule(w.countChecks)
 	return w
 }
 
@@ -136,6 +133,7 @@ func (w *workQueue) work(p *process) error {
 	jobs := make([]placed, len(batch.Records()))
 	for i, v := range batch.Records() {
 		jobs[i] = placedOf(&v)
+		w.noteRecord(jobs[i], v.PhysicalOffset())
 		w.checkTake(p, jobs[i], began)
 		w.checkInvisible(p, jobs[i], batch.Leases[i])
 		w.checkAttempt(p, jobs[i], batch.Leases[i].Attempt, began)
@@ -201,59 +199,91 @@ func (w *workQueue) checkLoss(p *process, lost int64) {
 	}
 }
 
-// mayForget reports whether a later master may lack an acknowledgement: because it lacks the end of the log, because
-// a full disk had no space for the record, or because the record is corrupt.
-func (w *workQueue) mayForget(ack jobStep) bool {
-	r, hasEnded := w.r, ack.reign == nil || !ack.reign.to.IsZero()
-	if ack.Before(r.round.began) {
-		return false // it has been on all disks, or its job was repeated then
+// noteRecord forgets a job if a retry of its producer has stored it at the same place again, as after a deletion.
+func (w *workQueue) noteRecord(job placed, physical int64) {
+	if w.records[job] != physical {
+		delete(w.finished, job)
+		delete(w.invisible, job)
 	}
-	r.observe()
-	isLost := ack.machine.wasForked(period{ack.Time, ack.Time})
-	return isLost || hasEnded && ack.machine.wasFull(ack.Time) || r.round.isStorm && r.round.hasCorruption
+	w.records[job] = physical
 }
 
-// countAcknowledgements adds those of this round to the checks of the rule "finishes".
-func (w *workQueue) countAcknowledgements() {
+// mayForget reports whether a master may lack a receipt or an acknowledgement: because it lacks the end of the log,
+// because a full disk had no space for the record, or because the record is corrupt.
+func (w *workQueue) mayForget(step moment) bool {
+	if step.Before(w.r.round.began) {
+		return false // it has been on all disks, or its job was repeated then
+	}
+	w.r.observe()
+	hasEnded := step.reign == nil || !step.reign.to.IsZero()
+	return step.isLost() || hasEnded && step.machine.wasFull(step.Time) || w.mayBeCorrupt(step)
+}
+
+// mayBeCorrupt reports whether a storm has corrupted a record that may have a step of a job. A master that cannot repair
+// it at once repeats the job.
+func (w *workQueue) mayBeCorrupt(step moment) bool {
+	return w.r.round.isStorm && slices.ContainsFunc(w.r.round.corruptions, func(c corruption) bool {
+		hasSteps := c.topic == warmlog.JournalTopic || w.outcomes != nil && c.topic == w.outcomes.name
+		return hasSteps && step.Before(c.at)
+	})
+}
+
+// mayEndEarly reports whether a fault can have ended a receipt before its time.
+func (w *workQueue) mayEndEarly(receipt moment) bool {
+	return w.mayForget(receipt) || !w.r.hasSteadyClock(period{receipt.Time, receipt.Add(ackWait)})
+}
+
+// countChecks adds the acknowledgements and receipts of this round to the tally.
+func (w *workQueue) countChecks() {
 	for _, ack := range w.finished {
 		if !ack.Before(w.r.round.began) && !w.isMovedBack {
 			w.r.judges("finishes", w.mayForget(ack))
 		}
 	}
+	for _, receipt := range w.receipts {
+		w.r.judges("invisible", w.mayEndEarly(receipt))
+	}
+	w.receipts = nil
 }
 
-// checkTake checks that a master repeats no job whose acknowledgement it must have. A replaced master need not have
-// those of its successor.
+// mustKnow reports whether a node must know a step. A replaced master need not know those of its successor.
+func (p *process) mustKnow(step moment) bool {
+	return p.isCurrentMaster() || step.reign != nil && step.reign == p.reign
+}
+
+// checkTake checks that a master repeats no job whose acknowledgement it must have.
 func (w *workQueue) checkTake(p *process, job placed, asked time.Time) {
 	ack, isFinished := w.finished[job]
-	if !isFinished || !ack.Before(asked) || w.isMovedBack || w.mayForget(ack) {
-		return
-	}
-	if p.isCurrentMaster() || ack.reign != nil && ack.reign == p.reign {
+	if isFinished && ack.Before(asked) && !w.isMovedBack && !w.mayForget(ack) && p.mustKnow(ack) {
 		w.fail("finishes", "%s gives %s to %s again after its acknowledgement", p.name, job.id, w.group)
 	}
 }
 
-// checkInvisible checks that a master repeats no job whose receipt it has given and that is still valid.
-func (w *workQueue) checkInvisible(p *process, job placed, receipt group.Lease) {
-	former, isTaken := w.invisible[job]
-	given := receipt.Until.Add(-ackWait - p.skew) // the call may have waited for a slow disk since
-	w.invisible[job] = jobStep{moment{given, p.machine}, p.reign}
-	if !isTaken || w.isMovedBack || former.reign != p.reign || p.reign == nil {
+// checkInvisible checks that a master repeats no job whose receipt is still valid.
+func (w *workQueue) checkInvisible(p *process, job placed, lease group.Lease) {
+	if w.isMovedBack {
 		return
 	}
-	isExcused := !w.r.hasSteadyClock(period{from: time.Now().Add(-ackWait - callTimeout)})
-	if left := ackWait - time.Since(former.Time); w.r.judges("invisible", isExcused) && left > latency {
+	former, receipt := w.invisible[job], p.now()
+	// The call may have waited for a slow disk since the receipt began. If that gives a time in the future or long ago,
+	// the clock was set meanwhile, which mayEndEarly finds.
+	if waited := time.Since(lease.Until.Add(-ackWait - p.skew)); waited > 0 && waited < 2*callTimeout {
+		receipt.Time = receipt.Add(-waited)
+	} else if waited != 0 {
+		receipt.Time = receipt.Add(-ackWait)
+	}
+	w.invisible[job], w.receipts = receipt, append(w.receipts, receipt)
+	if left := ackWait - time.Since(former.Time); left > latency && !w.mayEndEarly(former) && p.mustKnow(former) {
 		w.fail("invisible", "%s gives %s to %s again, %v early", p.name, job.id, w.group, left)
 	}
 }
 
 // checkAttempt checks that a master knows the receipts and acknowledgements that were made safe, also after faults.
 func (w *workQueue) checkAttempt(p *process, job placed, attempt int, asked time.Time) {
-	if w.r.round.isStorm && w.r.round.hasCorruption {
-		return // a master that cannot repair a result at once repeats its job
-	}
 	known := w.secured[job]
+	if w.mayBeCorrupt(known.at) {
+		return
+	}
 	if attempt <= known.attempt && known.at.Before(asked) && known.at.isSafe() && p.isCurrentMaster() {
 		w.fail("finishes", "%s gives %s to %s in attempt %d, but attempt %d was safe at %s",
 			p.name, job.id, w.group, attempt, known.attempt, known.at.Format("04:05.000"))
@@ -269,7 +299,7 @@ func (w *workQueue) noteProgress(p *process, epoch int64, job placed, attempt in
 func (w *workQueue) noteFinished(p *process, epoch int64, err error, jobs ...placed) {
 	for _, job := range jobs {
 		if err == nil && !p.isDead {
-			w.finished[job] = jobStep{p.now(), p.reign}
+			w.finished[job] = p.now()
 			w.noteProgress(p, epoch, job, math.MaxInt)
 		}
 	}

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/warmlog/warmlog/tests/sim/internal/simrt"
 )
 
 var trace = flag.Bool("sim.trace", false, "print all requests and the logs of the nodes")
@@ -100,6 +102,7 @@ func (r *run) finish(broken string) {
 	digest := fmt.Sprintf("%x", r.digest.Sum(nil)[:8])
 	result, err := json.Marshal(outcome{digest, time.Since(r.began), broken, r.excused, r.checks})
 	check(err)
+	simrt.WriteCoverage()
 	if *trace {
 		fmt.Print(r.trace.String())
 	}

@@ -117,7 +117,10 @@ func (p *process) options() node.Options {
 		o.Store.Deduplication = warmlog.Deduplication{Window: r.window, MaxBytes: 256 << 10}
 	}
 	ro := &o.Replication
-	ro.Name, ro.Listen, ro.Acks, ro.DeadAfter = p.name, p.address(), r.acks, r.deadAfter
+	ro.Name = p.name
+	if !r.isLone() {
+		ro.Listen, ro.Acks, ro.DeadAfter = p.address(), r.acks, r.deadAfter
+	}
 	network.Set(ro, p.network)
 	if r.hasLease() {
 		ro.Lease, ro.Init = p.lease, p.machine == first && r.lastEpoch == 0

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
@@ -74,7 +75,7 @@ func (t *topic) sendMessage(m *message.Message, id string) error {
 // checkVisible checks that the readers at a master find a message whose append has succeeded.
 func (t *topic) checkVisible(p *process, at place) {
 	b, err := t.boundsAt(p.Store(), at.queue)
-	if err == nil && t.r.judges("shows", !p.isCurrentMaster()) && b.end <= at.offset {
+	if err == nil && t.r.judges("shows", p.Store().Role() != getmessage.Master) && b.end <= at.offset {
 		t.fail("shows", "%s has acknowledged %v, but its queue ends at %d", p.name, at, b.end)
 	}
 }

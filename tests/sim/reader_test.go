@@ -40,8 +40,9 @@ type reader struct {
 }
 
 type durableCommit struct {
-	offset int64
-	at     moment
+	offset   int64
+	at       moment
+	isJudged bool // the tally has it
 }
 
 // reader adds a group that must get each message of the topic, or a report of its loss.
@@ -105,7 +106,7 @@ func (g *reader) receive(p *process, records ...message.View) {
 // flushed notes that the master has made a commit durable.
 func (g *reader) flushed(p *process, next place) {
 	if !p.isDead {
-		g.durable[next.queue] = durableCommit{next.offset, p.now()}
+		g.durable[next.queue] = durableCommit{offset: next.offset, at: p.nowSynced()}
 	}
 }
 
@@ -115,7 +116,13 @@ func (g *reader) continuesAt(p *process, at place, asked time.Time) {
 	if !isFlushed || !c.at.Before(asked) || !p.isCurrentMaster() {
 		return
 	}
-	if g.r.judges("durable-commit", !c.at.isSafe()) && at.offset < c.offset {
+	isExcused := !c.at.isSafe()
+	if !c.isJudged {
+		g.r.judges("durable-commit", isExcused)
+		c.isJudged = true
+		g.durable[at.queue] = c
+	}
+	if !isExcused && at.offset < c.offset {
 		g.fail("durable-commit", "%s is at %v at %s, but had flushed %d", g.group, at, p.name, c.offset)
 	}
 }

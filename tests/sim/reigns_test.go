@@ -166,6 +166,10 @@ func (r *run) endDisputes() {
 func (r *run) closeReigns() {
 	r.endDisputes()
 	for _, g := range r.reigns {
+		if lost := (origin{g, g.end}); !g.isClosed && g.end > g.start && lost.isLost() {
+			r.note("%s has written epoch %d from %d to %d, which is kept up to %d (replaced as a whole: %v)",
+				g.machine.name, g.history.Last().Number, g.start, g.end, min(g.kept, g.end), g.isDisputed)
+		}
 		if g.isClosed = !g.to.IsZero(); !g.isClosed {
 			g.intact = math.MaxInt64
 		}

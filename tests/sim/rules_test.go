@@ -48,9 +48,7 @@ func (t *topic) compare() {
 		clear(t.seen)
 	}
 	for at, s := range t.seen { // before the nodes confirm the messages that they still have
-		t.judge(s)
-		s.isJudged = true
-		t.seen[at] = s
+		t.judge(at, s)
 	}
 	t.compareNodes()
 	t.checkPlaces()

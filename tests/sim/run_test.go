@@ -65,15 +65,16 @@ type run struct {
 
 // round is a storm of faults or a drill, and the checks after it.
 type round struct {
-	began      time.Time
-	rested     time.Time // since when the clients rest
-	isStorm    bool
-	traceFrom  int           // the length of the trace when the storm began
-	slowdown   time.Duration // multiplies the pauses of clients
-	maxPause   time.Duration // of a producer; 0: no limit
-	mustAccept bool          // the master refuses no append
-	damaged    *machine      // has lost records that it had acknowledged
-	reporters  []*machine    // have had the fault messages-lost
+	began       time.Time
+	rested      time.Time // since when the clients rest
+	isStorm     bool
+	traceFrom   int           // the length of the trace when the storm began
+	slowdown    time.Duration // multiplies the pauses of clients
+	maxPause    time.Duration // of a producer; 0: no limit
+	mustAccept  bool          // the master refuses no append
+	damaged     *machine      // has lost records that it had acknowledged
+	corruptions []corruption
+	reporters   []*machine // have had the fault messages-lost
 
 	hasFault            bool
 	hasCorruption       bool
@@ -85,7 +86,7 @@ type round struct {
 func newRun(seed uint64) *run {
 	plan := rand.New(rand.NewPCG(seed, 0))
 	r := &run{
-		config: newConfig(plan), history: newHistory(), plan: plan, ctx: context.Background(),
+		config: newConfig(plan).withSize(sizeOf(seed)), history: newHistory(), plan: plan, ctx: context.Background(),
 		network: memnet.New(latency), leases: memlease.NewServer(),
 		born: map[string]time.Time{}, mayRepeat: map[string]bool{},
 		limits: limits{own: map[*machine]warmlog.Retention{}},
@@ -93,10 +94,10 @@ func newRun(seed uint64) *run {
 	if seed%archiveEvery == 0 && !isOmitted("archive") {
 		r.config = r.withArchive(plan)
 	}
-	if r.hasLease() && seed%votersEvery == 0 && !isOmitted("voters") {
+	if r.hasLease() && r.nodes == 3 && seed%votersEvery == 0 && !isOmitted("voters") {
 		r.hasVoters, r.ttl = true, votersTTL
 	}
-	for i := range 3 {
+	for i := range r.nodes {
 		r.machines = append(r.machines, newMachine(r, i))
 	}
 	simrt.BeforeSync(r.beforeSync)

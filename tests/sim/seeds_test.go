@@ -75,7 +75,7 @@ func newSimulator(t *testing.T, changed map[string]string) simulator {
 	if err := probe.Run(); err != nil {
 		t.Skip("needs root or user namespaces:", err)
 	}
-	program, err := overlay.Build(fixtures.Checkout(), t.TempDir(), changed)
+	program, err := overlay.Build(fixtures.Checkout(), t.TempDir(), changed, coverFlags()...)
 	if errors.Is(err, overlay.ErrOtherGo) {
 		t.Skip(err)
 	}
@@ -102,6 +102,7 @@ type result struct {
 	seed      uint64
 	report    string // its configuration and the end of its history, or its panic
 	processor time.Duration
+	profile   []byte // of its coverage, with -sim.cover
 }
 
 // run simulates a seed in a process of its own.
@@ -114,8 +115,8 @@ func (s simulator) run(ctx context.Context, seed uint64) result {
 	c.Env = append([]string{"GOMAXPROCS=1", "GOGC=off", "GODEBUG=asyncpreemptoff=1", "TZ=UTC"}, s.env...)
 	c.Cancel = func() error { return c.Process.Signal(syscall.SIGQUIT) } // it prints its stacks
 	c.SysProcAttr = ownMounts()
-	out, err := c.CombinedOutput()
-	r := result{seed: seed, report: string(out)}
+	out, profile, err := runWithProfile(c)
+	r := result{seed: seed, report: string(out), profile: profile}
 	if c.ProcessState != nil {
 		r.processor = c.ProcessState.UserTime() + c.ProcessState.SystemTime()
 	}
@@ -157,22 +158,27 @@ func (r result) failure() string {
 		r.seed, r.Broken, command, r.report)
 }
 
+// chooseSeeds returns the seeds of the flags, or else the fixed ones.
+func chooseSeeds(t *testing.T) (first uint64, count int) {
+	t.Helper()
+	if *firstSeed != 0 || *seedCount != 0 {
+		return max(*firstSeed, 1), max(*seedCount, 1)
+	}
+	long.Test(t)
+	return 1, fixedSeeds
+}
+
 // TestSeeds simulates the fixed seeds, or those of the flags.
 func TestSeeds(t *testing.T) {
-	first, count := *firstSeed, max(*seedCount, 1)
-	if first == 0 && *seedCount == 0 {
-		long.Test(t)
-		if count = fixedSeeds; long.IsFull(t) {
-			count = fullSeeds
-		}
-	}
+	first, count := chooseSeeds(t)
 	var simulated, processor time.Duration
-	excused, checks := map[string][]uint64{}, tally{}
-	newSimulator(t, nil).runAll(t.Context(), max(first, 1), count, func(r result) bool {
+	excused, checks, reached := map[string][]uint64{}, tally{}, coverage{}
+	newSimulator(t, nil).runAll(t.Context(), first, count, func(r result) bool {
 		simulated, processor = simulated+r.Simulated, processor+r.processor
 		for _, name := range r.Excused {
 			excused[name] = append(excused[name], r.seed)
 		}
+		reached.add(r.profile)
 		for rule, c := range r.Checks {
 			checks.add(rule, c)
 		}
@@ -186,6 +192,11 @@ func TestSeeds(t *testing.T) {
 	t.Logf("%d seeds have simulated %v in %v of processor time; seeds with known faults: %v",
 		count, simulated.Round(time.Second), processor.Round(time.Second), excused)
 	t.Logf("the checks of all seeds:\n%v", checks)
+	if *coverFile != "" {
+		if err := os.WriteFile(*coverFile, reached.profile(), 0o600); err != nil {
+			t.Error(err)
+		}
+	}
 }
 
 // TestSeedsRepeat runs seeds several times at once, so that the runs also disturb each other.

@@ -28,7 +28,8 @@ type topic struct {
 	queues int32
 	used   int32 // the others get their first message later
 
-	seen map[place]sighting // the latest message at each place
+	seen   map[place]sighting // the latest message at each place
+	judged map[placed]bool    // the sightings that the tally has
 	// awaited are the messages that the topic must get in this round, such as timers, with their acknowledgements.
 	awaited map[string]moment
 	// acknowledged are the appends of this round.
@@ -38,6 +39,7 @@ type topic struct {
 	// trimAsked has the highest trim of each queue that a client has tried, and trimDone those that have succeeded.
 	trimAsked []int64
 	trimDone  map[place]moment
+	lastTrim  time.Time // that was tried
 	// expires returns the warrant of the topic to remove a message by itself. nil: it keeps all.
 	expires func(place) warrant
 	// trimsConsumed is set if it removes the messages that all its groups have consumed.
@@ -71,7 +73,6 @@ type sighting struct {
 	at time.Time
 	// origin is that of its record. Without one, only the time tells whether it can be lost.
 	origin
-	isJudged bool // the tally has it
 }
 
 // acknowledgement is an append that has succeeded.
@@ -86,7 +87,7 @@ type bounds struct{ first, end int64 }
 func (r *run) topic(name string, queues int32) *topic {
 	t := &topic{
 		r: r, name: name, queues: queues, used: min(queues, 2), seen: map[place]sighting{},
-		awaited: map[string]moment{}, sizes: map[string]int64{},
+		judged: map[placed]bool{}, awaited: map[string]moment{}, sizes: map[string]int64{},
 		trimAsked: make([]int64, queues), trimDone: map[place]moment{},
 		bounds: make([]bounds, queues), formerEnds: make([]int64, queues),
 	}
@@ -169,12 +170,11 @@ func (t *topic) noteSighting(m placed, from origin) {
 			old.end = cmp.Or(old.end, from.end)
 			next = old
 		}
-		next.isJudged = old.isJudged
 	case t.isRenumbered:
 	case !t.r.isKept(old):
-		t.judge(old)
+		t.judge(m.place, old)
 	case !t.r.isKept(next): // a replaced master still shows its own message
-		t.judge(next)
+		t.judge(m.place, next)
 		return
 	default:
 		t.fail("keeps-place", "%v had %s, and now has %s", m.place, old.id, m.id)
@@ -183,8 +183,9 @@ func (t *topic) noteSighting(m placed, from origin) {
 }
 
 // judge counts a sighting as a check of the rule "keeps-place", unless the tally has it.
-func (t *topic) judge(s sighting) {
-	if !s.isJudged {
+func (t *topic) judge(at place, s sighting) {
+	if m := (placed{at, s.id}); !t.judged[m] {
+		t.judged[m] = true
 		t.r.judges("keeps-place", !t.r.isKept(s))
 	}
 }
@@ -221,7 +222,7 @@ func (t *topic) places() []placed {
 func (t *topic) unknown() (n int) {
 	for queue, b := range t.bounds {
 		from := t.formerEnds[queue]
-		if t.isRenumbered { // only the operator trims such a topic, between two rounds
+		if t.isRenumbered { // since its last deletion
 			from = t.trimAsked[queue]
 		}
 		for offset := from; offset < b.end; offset++ {
@@ -281,17 +282,18 @@ func (t *topic) noteAppend(id string, result warmlog.Appended, from origin) {
 func (t *topic) trim(ctx context.Context, p *process, below place) error {
 	t.trimAsked[below.queue] = max(t.trimAsked[below.queue], below.offset)
 	err := p.Trim(ctx, t.name, below.queue, below.offset)
+	t.lastTrim = time.Now()
 	if err == nil && !p.isDead {
 		t.r.log("%s: %s is trimmed below %v", p.name, t.name, below)
-		t.noteTrim(p, below)
+		t.noteTrim(below, p.nowSynced())
 	}
 	return err
 }
 
 // noteTrim notes that the messages below a place must not come back.
-func (t *topic) noteTrim(p *process, below place) {
+func (t *topic) noteTrim(below place, done moment) {
 	if !t.trimDone[below].isSafe() {
-		t.trimDone[below] = p.now()
+		t.trimDone[below] = done
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sort"
 	"time"
+
+	"github.com/warmlog/warmlog/internal/store/parts"
 )
 
 // A loss is excused only if two things hold: the configuration allows one at that time, and the log of a later master
@@ -22,6 +24,14 @@ func (p period) overlaps(other period) bool {
 func (r *run) weaken(since time.Time, why string) {
 	r.note("messages may be lost: %s", why)
 	r.weak = append(r.weak, period{from: since})
+}
+
+// weakenWithoutAcks is called before a fault that can replace a static master. Without Acks, that has its newest
+// messages alone.
+func (r *run) weakenWithoutAcks() {
+	if !r.hasLease() && r.acks == 0 && !r.isLone() {
+		r.weaken(r.round.began, "the master waits for no slave")
+	}
 }
 
 // endWeakness is called when all nodes have the same log on disk.
@@ -87,15 +97,27 @@ func (r *run) isSafeAt(m *machine, seen time.Time) bool {
 	return !r.mayLose(seen) || !m.wasForked(period{seen, seen})
 }
 
-// moment is when and where a node has confirmed a change.
+// moment is when and where a node has confirmed a change. Its origin is the end of the log that has the change.
 type moment struct {
 	time.Time
+	origin
 	machine *machine
 }
 
-func (p *process) now() moment { return moment{time.Now(), p.machine} }
+// now returns the moment of a change that the node has just confirmed.
+func (p *process) now() moment {
+	p.r.observe()
+	return moment{time.Now(), p.originOf(p.logEnd()), p.machine}
+}
+
+// nowSynced is now for a change that the node has also synced.
+func (p *process) nowSynced() moment {
+	at := p.now()
+	at.origin = p.originOf(parts.Of(p.Store()).Appender.Durable())
+	return at
+}
 
 // isSafe reports whether the group must still have the change. It is false for the zero value.
 func (at moment) isSafe() bool {
-	return at.machine != nil && at.machine.r.isSafeAt(at.machine, at.Time)
+	return at.machine != nil && (!at.machine.r.mayLose(at.Time) || !at.isLost())
 }

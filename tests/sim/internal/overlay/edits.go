@@ -63,4 +63,7 @@ var edits = []edit{
 		"if SimBeforeSync != nil && (trap == SYS_FSYNC || trap == SYS_FDATASYNC || trap == simSyncfs) {\n"+
 			"SimBeforeSync(int(a1), trap == simSyncfs) }"),
 	{"syscall/syscall_linux.go", "", "var SimBeforeSync func(fd int, isWhole bool)\n"},
+
+	// A run ends its process itself.
+	{"testing/newcover.go", "", "func SimWriteCoverage() { if cover.mode != \"\" { coverReport() } }\n"},
 }

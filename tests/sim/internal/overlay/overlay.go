@@ -36,8 +36,8 @@ var (
 )
 
 // Build compiles the tests of tests/sim in a checkout, and returns the path of the program, which is below dir. changed
-// has further sources to replace, by path.
-func Build(checkout, dir string, changed map[string]string) (program string, err error) {
+// has further sources to replace, by path, and flags are further flags of go test.
+func Build(checkout, dir string, changed map[string]string, flags ...string) (program string, err error) {
 	installed, err := exec.Command("go", "env", "GOROOT").Output()
 	if err != nil {
 		return "", fmt.Errorf("go env GOROOT: %w", err)
@@ -61,6 +61,7 @@ func Build(checkout, dir string, changed map[string]string) (program string, err
 	program = filepath.Join(dir, "sim.test")
 	c := exec.Command(filepath.Join(root, "bin/go"), "test", "-c", "-vet=off", "-ldflags=-s", "-overlay", list,
 		"-o", program, "./tests/sim")
+	c.Args = append(c.Args, flags...)
 	c.Dir = checkout
 	c.Env = append(os.Environ(), "GOROOT="+root, "GOTOOLCHAIN=local")
 	c.Env = append(c.Env, "GOFLAGS=-trimpath -buildvcs=false", "CGO_ENABLED=0")

@@ -18,3 +18,7 @@ func Atomically(do func()) { do() }
 // BeforeSync sets the function that is called before each fsync and fdatasync, and before each syncfs with isWhole set.
 // It may sleep.
 func BeforeSync(func(fd int, isWhole bool)) {}
+
+// WriteCoverage writes the profile of -test.coverprofile, if the program was built with coverage. Package testing does
+// that only when all tests have returned, which a run that breaks a rule never does.
+func WriteCoverage() {}
