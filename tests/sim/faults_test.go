@@ -243,12 +243,6 @@ func (m *machine) replaceDisk() {
 	})
 }
 
-// corruption is a record that was changed on disk.
-type corruption struct {
-	topic string
-	at    time.Time
-}
-
 // corruptRecord changes a byte of a record on disk, in its body or its magic code. Another node has the record, and
 // no limit deletes it there.
 func (m *machine) corruptRecord() {
@@ -272,7 +266,7 @@ func (m *machine) corruptOneOf(selects func(*message.View) bool, isInBody bool) 
 	}
 	time.Sleep(time.Second) // a node trusts the records that it has just written
 	var targets []int64
-	topics := map[int64]string{} // of the targets
+	ids := map[int64]string{} // of the targets
 	for v, err := range p.Store().Records(r.ctx, p.Store().Stats().Min) {
 		if err != nil || v.PhysicalOffset() >= end {
 			break
@@ -286,7 +280,7 @@ func (m *machine) corruptOneOf(selects func(*message.View) bool, isInBody bool) 
 		} else {
 			targets = append(targets, v.PhysicalOffset()+atMagic)
 		}
-		topics[targets[len(targets)-1]] = string(v.Topic())
+		ids[targets[len(targets)-1]] = idOf(v)
 	}
 	if len(targets) == 0 {
 		return
@@ -296,7 +290,7 @@ func (m *machine) corruptOneOf(selects func(*message.View) bool, isInBody bool) 
 		if s.From <= at && at < s.From+s.Size {
 			r.note("the log of %s is corrupt at %d", m.name, at)
 			r.round.hasCorruption = true
-			r.round.corruptions = append(r.round.corruptions, corruption{topics[at], time.Now()})
+			r.round.corrupted = append(r.round.corrupted, ids[at])
 			m.loseFrom(at)
 			m.flip(s.File, at-s.From)
 		}

@@ -144,14 +144,14 @@ func (t *topic) replay() {
 			}
 		}
 		if stored > 0 {
-			t.search(ctx, p, place{queue, next - 1}, stored, began)
+			t.search(ctx, p, place{queue, next - 1}, stored, b.first, began)
 		}
 		return nil
 	})
 }
 
 // search checks that a message lies between the results of the two searches for its store time.
-func (t *topic) search(ctx context.Context, p *process, at place, stored int64, read time.Time) {
+func (t *topic) search(ctx context.Context, p *process, at place, stored, first int64, read time.Time) {
 	low, failed := p.Store().OffsetByTime(ctx, t.name, at.queue, stored, consumequeue.Lower)
 	high, err := p.Store().OffsetByTime(ctx, t.name, at.queue, stored, consumequeue.Upper)
 	if failed != nil || err != nil || p.isDead || t.mayBeGone(at) || t.trimsConsumed {
@@ -160,24 +160,24 @@ func (t *topic) search(ctx context.Context, p *process, at place, stored int64, 
 	// The queues of a node that starts over are empty until it has adopted the numbering of its master.
 	isEmptied := high == 0 && t.r.hasStartedOver(p.name, t.r.round.traceFrom)
 	isOutside := at.offset < low || at.offset > high && !isEmptied
-	isExcused := !t.r.isSafeAt(p.machine, read) || !t.r.isSafeAt(p.machine, time.Now()) || t.hasFallingTimes(at.queue)
+	isExcused := !t.r.isSafeAt(p.machine, read) || !t.r.isSafeAt(p.machine, time.Now()) ||
+		t.isOutOfOrder(at, stored, first)
 	if t.r.judges("searches", isExcused) && isOutside {
 		t.fail("searches", "%s finds the time of %v from %d to %d", p.name, at, low, high)
 	}
 }
 
-// hasFallingTimes reports whether the clock of the master has gone back since the first message that a queue may have.
-func (t *topic) hasFallingTimes(queue int32) bool {
-	since := t.r.began
-	for below, done := range t.trimDone {
-		if id, ok := t.safe(place{queue, below.offset - 1}); ok && below.queue == queue && done.isSafe() {
-			if born := t.r.born[id]; born.After(since) {
-				since = born
-			}
+// isOutOfOrder reports whether a clock that went back has left a message on the wrong side of one with a store time.
+// That can mislead a search in the archive.
+func (t *topic) isOutOfOrder(at place, stored, first int64) bool {
+	for other, otherTime := range t.storeTimes {
+		isWrong := other.offset < at.offset && otherTime > stored || other.offset > at.offset && otherTime < stored
+		if isWrong && other.queue == at.queue && other.offset >= first {
+			_, back := t.r.masterSteps(period{from: t.r.began})
+			return back > 0
 		}
 	}
-	_, back := t.r.masterSteps(period{from: since})
-	return back > 0
+	return false
 }
 
 // beginAtFirst checks that a new group at any node begins with the first message.

@@ -208,24 +208,20 @@ func (w *workQueue) noteRecord(job placed, physical int64) {
 	w.records[job] = physical
 }
 
-// mayForget reports whether a master may lack a receipt or an acknowledgement: because it lacks the end of the log,
-// because a full disk had no space for the record, or because the record is corrupt.
+// mayForget reports whether a master may lack a receipt or an acknowledgement: because it lacks the end of the log, or
+// because a full disk had no space for the record until the reign ended.
 func (w *workQueue) mayForget(step moment) bool {
 	if step.Before(w.r.round.began) {
 		return false // it has been on all disks, or its job was repeated then
 	}
 	w.r.observe()
-	hasEnded := step.reign == nil || !step.reign.to.IsZero()
-	return step.isLost() || hasEnded && step.machine.wasFull(step.Time) || w.mayBeCorrupt(step)
+	return step.isLost() || step.isDiskFull && (step.reign == nil || step.reign.hasEndedFull)
 }
 
-// mayBeCorrupt reports whether a storm has corrupted a record that may have a step of a job. A master that cannot repair
-// it at once repeats the job.
-func (w *workQueue) mayBeCorrupt(step moment) bool {
-	return w.r.round.isStorm && slices.ContainsFunc(w.r.round.corruptions, func(c corruption) bool {
-		hasSteps := c.topic == warmlog.JournalTopic || w.outcomes != nil && c.topic == w.outcomes.name
-		return hasSteps && step.Before(c.at)
-	})
+// mayLackResult reports whether a storm may have corrupted the result of a job. A master that cannot repair it at once
+// repeats the job.
+func (w *workQueue) mayLackResult(job placed) bool {
+	return w.r.round.isStorm && slices.Contains(w.r.round.corrupted, job.id)
 }
 
 // mayEndEarly reports whether a fault can have ended a receipt before its time.
@@ -235,9 +231,9 @@ func (w *workQueue) mayEndEarly(receipt moment) bool {
 
 // countChecks adds the acknowledgements and receipts of this round to the tally.
 func (w *workQueue) countChecks() {
-	for _, ack := range w.finished {
+	for job, ack := range w.finished {
 		if !ack.Before(w.r.round.began) && !w.isMovedBack {
-			w.r.judges("finishes", w.mayForget(ack))
+			w.r.judges("finishes", w.mayForget(ack) || w.mayLackResult(job))
 		}
 	}
 	for _, receipt := range w.receipts {
@@ -254,7 +250,10 @@ func (p *process) mustKnow(step moment) bool {
 // checkTake checks that a master repeats no job whose acknowledgement it must have.
 func (w *workQueue) checkTake(p *process, job placed, asked time.Time) {
 	ack, isFinished := w.finished[job]
-	if isFinished && ack.Before(asked) && !w.isMovedBack && !w.mayForget(ack) && p.mustKnow(ack) {
+	if !isFinished || w.isMovedBack || w.mayForget(ack) || w.mayLackResult(job) {
+		return
+	}
+	if ack.Before(asked) && p.mustKnow(ack) {
 		w.fail("finishes", "%s gives %s to %s again after its acknowledgement", p.name, job.id, w.group)
 	}
 }
@@ -281,7 +280,7 @@ func (w *workQueue) checkInvisible(p *process, job placed, lease group.Lease) {
 // checkAttempt checks that a master knows the receipts and acknowledgements that were made safe, also after faults.
 func (w *workQueue) checkAttempt(p *process, job placed, attempt int, asked time.Time) {
 	known := w.secured[job]
-	if w.mayBeCorrupt(known.at) {
+	if w.mayLackResult(job) {
 		return
 	}
 	if attempt <= known.attempt && known.at.Before(asked) && known.at.isSafe() && p.isCurrentMaster() {

@@ -31,6 +31,8 @@ type reign struct {
 	isDisputed bool
 	// isClosed is set once all nodes have had its outcome on disk.
 	isClosed bool
+	// hasEndedFull is set if the disk may have had no space for the progress that the master had in memory.
+	hasEndedFull bool
 }
 
 // origin names the end of a record, or of a log. Its reign is nil if that is unknown.
@@ -96,7 +98,8 @@ func (m *machine) observeRole() {
 	p := m.process
 	leads := p.isOpen() && p.Store().Role() == getmessage.Master
 	if m.reign != nil && (!leads || !m.reign.history.EndsLike(p.logHistory())) {
-		m.reign.to, m.reign = time.Now(), nil
+		m.reign.to, m.reign.hasEndedFull = time.Now(), m.isShortOfSpace()
+		m.reign = nil
 	}
 	if !leads {
 		return

@@ -65,16 +65,16 @@ type run struct {
 
 // round is a storm of faults or a drill, and the checks after it.
 type round struct {
-	began       time.Time
-	rested      time.Time // since when the clients rest
-	isStorm     bool
-	traceFrom   int           // the length of the trace when the storm began
-	slowdown    time.Duration // multiplies the pauses of clients
-	maxPause    time.Duration // of a producer; 0: no limit
-	mustAccept  bool          // the master refuses no append
-	damaged     *machine      // has lost records that it had acknowledged
-	corruptions []corruption
-	reporters   []*machine // have had the fault messages-lost
+	began      time.Time
+	rested     time.Time // since when the clients rest
+	isStorm    bool
+	traceFrom  int           // the length of the trace when the storm began
+	slowdown   time.Duration // multiplies the pauses of clients
+	maxPause   time.Duration // of a producer; 0: no limit
+	mustAccept bool          // the master refuses no append
+	damaged    *machine      // has lost records that it had acknowledged
+	corrupted  []string      // the IDs of the messages with a corrupt record
+	reporters  []*machine    // have had the fault messages-lost
 
 	hasFault            bool
 	hasCorruption       bool

@@ -35,7 +35,8 @@ var (
 
 const (
 	fixedSeeds = 64
-	fullSeeds  = 2000
+	// fullSeeds is the number of seeds in which a planted bug must be found.
+	fullSeeds = 2000
 	// seedLimit is the real time after which a seed counts as hanging.
 	seedLimit = 10 * time.Minute
 )
@@ -161,11 +162,11 @@ func (r result) failure() string {
 // chooseSeeds returns the seeds of the flags, or else the fixed ones.
 func chooseSeeds(t *testing.T) (first uint64, count int) {
 	t.Helper()
-	if *firstSeed != 0 || *seedCount != 0 {
-		return max(*firstSeed, 1), max(*seedCount, 1)
+	if *firstSeed == 0 && *seedCount == 0 {
+		long.Test(t)
+		return 1, fixedSeeds
 	}
-	long.Test(t)
-	return 1, fixedSeeds
+	return max(*firstSeed, 1), max(*seedCount, 1)
 }
 
 // TestSeeds simulates the fixed seeds, or those of the flags.
@@ -189,8 +190,8 @@ func TestSeeds(t *testing.T) {
 		}
 		return true
 	})
-	t.Logf("%d seeds have simulated %v in %v of processor time; seeds with known faults: %v",
-		count, simulated.Round(time.Second), processor.Round(time.Second), excused)
+	t.Logf("%d seeds from %d on have simulated %v in %v of processor time; seeds with known faults: %v",
+		count, first, simulated.Round(time.Second), processor.Round(time.Second), excused)
 	t.Logf("the checks of all seeds:\n%v", checks)
 	if *coverFile != "" {
 		if err := os.WriteFile(*coverFile, reached.profile(), 0o600); err != nil {

@@ -28,8 +28,9 @@ type topic struct {
 	queues int32
 	used   int32 // the others get their first message later
 
-	seen   map[place]sighting // the latest message at each place
-	judged map[placed]bool    // the sightings that the tally has
+	seen       map[place]sighting // the latest message at each place
+	judged     map[placed]bool    // the sightings that the tally has
+	storeTimes map[place]int64    // of the latest sighting at each place
 	// awaited are the messages that the topic must get in this round, such as timers, with their acknowledgements.
 	awaited map[string]moment
 	// acknowledged are the appends of this round.
@@ -87,7 +88,8 @@ type bounds struct{ first, end int64 }
 func (r *run) topic(name string, queues int32) *topic {
 	t := &topic{
 		r: r, name: name, queues: queues, used: min(queues, 2), seen: map[place]sighting{},
-		judged: map[placed]bool{}, awaited: map[string]moment{}, sizes: map[string]int64{},
+		storeTimes: map[place]int64{},
+		judged:     map[placed]bool{}, awaited: map[string]moment{}, sizes: map[string]int64{},
 		trimAsked: make([]int64, queues), trimDone: map[place]moment{},
 		bounds: make([]bounds, queues), formerEnds: make([]int64, queues),
 	}
@@ -156,6 +158,7 @@ func (t *topic) see(m placed) { t.noteSighting(m, origin{}) }
 // seeAt is see for a record that a node has just returned, so that only the loss of this very record excuses it.
 func (t *topic) seeAt(p *process, v *message.View) {
 	t.r.observe()
+	t.storeTimes[placedOf(v).place] = v.StoreTimestamp()
 	t.noteSighting(placedOf(v), p.originOf(v.PhysicalOffset()+int64(v.Size())))
 }
 
@@ -271,6 +274,7 @@ func (t *topic) acknowledgeAt(p *process, id string, result warmlog.Appended) {
 
 func (t *topic) noteAppend(id string, result warmlog.Appended, from origin) {
 	ack := acknowledgement{placed{place{result.QueueID, result.QueueOffset}, id}, from}
+	t.storeTimes[ack.place] = result.StoreTimestamp
 	t.noteSighting(ack.placed, from)
 	if !slices.Contains(t.acknowledged, ack) { // a retry gets the same answer
 		t.acknowledged, t.sizes[id] = append(t.acknowledged, ack), int64(result.Size)

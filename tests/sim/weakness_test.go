@@ -101,13 +101,14 @@ func (r *run) isSafeAt(m *machine, seen time.Time) bool {
 type moment struct {
 	time.Time
 	origin
-	machine *machine
+	machine    *machine
+	isDiskFull bool
 }
 
 // now returns the moment of a change that the node has just confirmed.
 func (p *process) now() moment {
 	p.r.observe()
-	return moment{time.Now(), p.originOf(p.logEnd()), p.machine}
+	return moment{time.Now(), p.originOf(p.logEnd()), p.machine, p.isShortOfSpace()}
 }
 
 // nowSynced is now for a change that the node has also synced.
