@@ -24,7 +24,7 @@ func addResults(r *run) {
 	case 1:
 		orders.trims()
 	}
-	invoices := r.topic("invoices", 2)
+	invoices := r.topic("invoices", 2).watch()
 	billing := orders.withOffsets("billing", true)
 	o := node.ConsumeOptions{Results: new(node.Results), Durable: r.plan.IntN(3) == 0, MaxMessages: 6}
 	billing.consume(o, func(_ *process, results *node.Results, records []message.View) {
@@ -32,7 +32,7 @@ func addResults(r *run) {
 	})
 	r.rule(func() { invoices.checkResults(billing) })
 
-	parcels := r.topic("parcels", 1)
+	parcels := r.topic("parcels", 1).watch()
 	shipping := orders.withOffsets("shipping", true)
 	putResults(shipping, parcels, false)
 	putResults(shipping, parcels, removal != 1)

@@ -34,7 +34,7 @@ type timer struct {
 
 // addTimers schedules and cancels messages. Each arrives once and not early, unless it was cancelled.
 func addTimers(r *run) {
-	t := r.topic("timers", 2)
+	t := r.topic("timers", 2).watch()
 	all := t.timers()
 	audit := t.withOffsets("audit", false)
 	audit.consume(node.ConsumeOptions{}, func(_ *process, _ *node.Results, records []message.View) {

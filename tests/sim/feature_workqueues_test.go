@@ -51,7 +51,7 @@ func addWorkQueues(r *run) {
 	if r.plan.IntN(2) == 0 {
 		t.trimConsumed(true)
 	}
-	w := t.workers("workers", r.topic("outcomes", 1))
+	w := t.workers("workers", r.topic("outcomes", 1).watch())
 	r.operation(8*time.Second, w.claim)
 	r.operation(4*time.Second, func() { _ = r.atMaster(w.checkHolders) })
 }
@@ -224,9 +224,10 @@ func (w *workQueue) mayLackResult(job placed) bool {
 	return w.r.round.isStorm && slices.Contains(w.r.round.corrupted, job.id)
 }
 
-// mayEndEarly reports whether a fault can have ended a receipt before its time.
-func (w *workQueue) mayEndEarly(receipt moment) bool {
-	return w.mayForget(receipt) || !w.r.hasSteadyClock(period{receipt.Time, receipt.Add(ackWait)})
+// hasClockJumped reports whether the clock of the master has jumped forward while a receipt was valid.
+func (w *workQueue) hasClockJumped(receipt moment) bool {
+	forward, _ := w.r.masterSteps(period{receipt.Time, receipt.Add(ackWait)})
+	return forward > 0
 }
 
 // countChecks adds the acknowledgements and receipts of this round to the tally.
@@ -237,23 +238,21 @@ func (w *workQueue) countChecks() {
 		}
 	}
 	for _, receipt := range w.receipts {
-		w.r.judges("invisible", w.mayEndEarly(receipt))
+		w.r.judges("invisible", w.mayForget(receipt) || w.hasClockJumped(receipt))
 	}
 	w.receipts = nil
 }
 
-// mustKnow reports whether a node must know a step. A replaced master need not know those of its successor.
-func (p *process) mustKnow(step moment) bool {
-	return p.isCurrentMaster() || step.reign != nil && step.reign == p.reign
+// mustKnow reports whether a node must know a step. The master that has taken it always must, and a replaced master
+// need not know those of its successor.
+func (w *workQueue) mustKnow(p *process, step moment) bool {
+	return step.reign != nil && step.reign == p.reign || !w.mayForget(step) && p.isCurrentMaster()
 }
 
 // checkTake checks that a master repeats no job whose acknowledgement it must have.
 func (w *workQueue) checkTake(p *process, job placed, asked time.Time) {
 	ack, isFinished := w.finished[job]
-	if !isFinished || w.isMovedBack || w.mayForget(ack) || w.mayLackResult(job) {
-		return
-	}
-	if ack.Before(asked) && p.mustKnow(ack) {
+	if isFinished && ack.Before(asked) && !w.isMovedBack && !w.mayLackResult(job) && w.mustKnow(p, ack) {
 		w.fail("finishes", "%s gives %s to %s again after its acknowledgement", p.name, job.id, w.group)
 	}
 }
@@ -265,14 +264,14 @@ func (w *workQueue) checkInvisible(p *process, job placed, lease group.Lease) {
 	}
 	former, receipt := w.invisible[job], p.now()
 	// The call may have waited for a slow disk since the receipt began. If that gives a time in the future or long ago,
-	// the clock was set meanwhile, which mayEndEarly finds.
+	// the clock was set meanwhile, and the beginning is unknown.
 	if waited := time.Since(lease.Until.Add(-ackWait - p.skew)); waited > 0 && waited < 2*callTimeout {
 		receipt.Time = receipt.Add(-waited)
 	} else if waited != 0 {
 		receipt.Time = receipt.Add(-ackWait)
 	}
 	w.invisible[job], w.receipts = receipt, append(w.receipts, receipt)
-	if left := ackWait - time.Since(former.Time); left > latency && !w.mayEndEarly(former) && p.mustKnow(former) {
+	if left := ackWait - time.Since(former.Time); left > latency && !w.hasClockJumped(former) && w.mustKnow(p, former) {
 		w.fail("invisible", "%s gives %s to %s again, %v early", p.name, job.id, w.group, left)
 	}
 }

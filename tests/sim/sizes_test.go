@@ -25,11 +25,13 @@ func sizeOf(seed uint64) int {
 var (
 	// A lone node has no second copy, so its disk keeps what it has synced.
 	loneFaults = []string{"kill", "stop", "power-cut", "slow-syncs", "full-disk", "clock"}
-	loneDrills = []string{"calm", "rolling-restart", "lone-crash", "long-full-disk", "clock-steps", "bad-bucket"}
+	loneDrills = []string{
+		"calm", "rolling-restart", "lone-crash", "long-full-disk", "long-backlog", "clock-steps", "bad-bucket",
+	}
 
 	pairDrills = []string{
-		"calm", "lost-partner", "moved-nodes", "swapped-roles", "slow-slave", "no-etcd", "long-full-disk", "clock-steps",
-		"corrupt-record", "bad-bucket", "two-masters", "corrupt-upload",
+		"calm", "lost-partner", "replaced-partner", "moved-nodes", "swapped-roles", "slow-slave", "no-etcd",
+		"long-full-disk", "long-backlog", "clock-steps", "corrupt-record", "bad-bucket", "two-masters", "corrupt-upload",
 	}
 	// In these drills one node is away, and the other one must accept messages.
 	pairDrillsWithoutAcks = []string{"planned", "rolling-restart", "lost-master", "lost-files", "absent-slave"}

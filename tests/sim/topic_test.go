@@ -185,6 +185,41 @@ func (t *topic) noteSighting(m placed, from origin) {
 	t.seen[m.place] = next
 }
 
+// watch adds a reader that notes the new messages at the master before a limit can remove them. It is for topics whose
+// messages no producer appends, so that no client knows their places.
+func (t *topic) watch() *topic {
+	r, next := t.r, make([]int64, t.queues)
+	r.clients = append(r.clients, func() {
+		for r.limits.removesUnread {
+			time.Sleep(300 * time.Millisecond)
+			for queue := range t.queues {
+				if p := r.leader(); p != nil {
+					next[queue] = t.seeFrom(p, place{queue, next[queue]})
+				}
+			}
+		}
+	})
+	return t
+}
+
+// seeFrom notes the messages of a queue from a place on, and returns the offset after them.
+func (t *topic) seeFrom(p *process, from place) (next int64) {
+	ctx, cancel := context.WithTimeout(p.ctx, time.Second)
+	defer cancel()
+	end, _ := p.Store().QueueEnd(ctx, t.name, from.queue) // a new queue ends at 0
+	if next = min(from.offset, end); next == end {
+		return next
+	}
+	for v, err := range p.Store().Messages(ctx, t.name, from.queue, next) {
+		if err != nil || p.isDead {
+			break
+		}
+		t.seeAt(p, v)
+		next = v.QueueOffset() + 1
+	}
+	return next
+}
+
 // judge counts a sighting as a check of the rule "keeps-place", unless the tally has it.
 func (t *topic) judge(at place, s sighting) {
 	if m := (placed{at, s.id}); !t.judged[m] {
