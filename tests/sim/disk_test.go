@@ -84,7 +84,7 @@ func (d *disk) free() {
 // wasFull reports whether the disk has been full since a time.
 func (d *disk) wasFull(since time.Time) bool { return d.isFull || d.freed.After(since) }
 
-// isShortOfSpace reports whether the disk is full, or was so recently that its node may not have saved its progress yet.
+// isShortOfSpace reports whether the disk is full, or has just been, so that progress may still be unsaved.
 func (d *disk) isShortOfSpace() bool { return d.wasFull(time.Now().Add(-2 * time.Second)) }
 
 func inode(info fs.FileInfo) uint64 { return info.Sys().(*syscall.Stat_t).Ino }

@@ -36,6 +36,8 @@ type workQueue struct {
 	takes    int              // of jobs
 	receipts []moment         // of this round
 	records  map[placed]int64 // the physical offset of each job
+	// drained are the ends of the queues before the round of the last batch. A loss may be reported only with a batch.
+	drained []int64
 }
 
 // progress is the attempt in which a job was taken, or math.MaxInt if it was acknowledged.
@@ -62,7 +64,7 @@ func (t *topic) workers(name string, outcomes *topic) *workQueue {
 	w := &workQueue{
 		reader: t.reader(name), outcomes: outcomes, handles: map[*process]*group.Group{},
 		finished: map[placed]moment{}, invisible: map[placed]moment{}, secured: map[placed]progress{},
-		records: map[placed]int64{},
+		records: map[placed]int64{}, drained: make([]int64, t.queues),
 		options: group.Options{Topics: []string{t.name}, AckWait: ackWait, Ordered: r.plan.IntN(5) == 0},
 	}
 	w.isWorkQueue = true
@@ -130,6 +132,9 @@ func (w *workQueue) work(p *process) error {
 	if batch.Lost > 0 {
 		w.checkLoss(p, batch.Lost)
 	}
+	if len(batch.Leases) > 0 {
+		copy(w.drained, w.formerEnds)
+	}
 	jobs := make([]placed, len(batch.Records()))
 	for i, v := range batch.Records() {
 		jobs[i] = placedOf(&v)
@@ -183,14 +188,14 @@ func (w *workQueue) take(p *process, batch *group.Batch) error {
 	return handle.Pull(p.ctx, 4, batch)
 }
 
-// checkLoss checks that a node had a reason to remove jobs of this round, or those to which the group was moved back.
+// checkLoss checks that a node had a reason to remove jobs that the group may not have finished.
 func (w *workQueue) checkLoss(p *process, lost int64) {
 	best := warrantOf(w.isRenumbered || w.isMovedBack && slices.Max(w.trimAsked) > 0, false)
 	for queue := range w.queues {
 		b, err := w.boundsAt(p.Store(), queue)
 		if err != nil {
 			best = max(best, possible)
-		} else if b.first > w.formerEnds[queue] || b.first > 0 && w.isMovedBack {
+		} else if b.first > w.drained[queue] || b.first > 0 && w.isMovedBack {
 			best = max(best, w.removalAt(p, place{queue, b.first - 1}))
 		}
 	}
@@ -397,27 +402,28 @@ func addSeeks(r *run) {
 	w := t.workers("seekers", nil)
 	w.isMovedBack = true
 	var target int64
-	var asked, answered time.Time // zero: the last change may have been lost
+	var asked time.Time
+	var answered moment // zero: the last change may have failed
 	r.operation(20*time.Second, func() {
-		err := r.atMaster(func(ctx context.Context, p *process) error {
+		_ = r.atMaster(func(ctx context.Context, p *process) error {
 			b, err := t.boundsAt(p.Store(), 0)
 			if err != nil || !p.Replication().IsMaster() {
 				return warmlog.ErrRole
 			}
-			asked, answered = time.Now(), time.Time{}
+			asked, answered = time.Now(), moment{}
 			target = max(b.first, b.end-rand.Int64N(20))
 			w.maySkip[0] = max(w.maySkip[0], target)
-			return finalUnlessSlave(w.move(ctx, p, b, &target))
+			if err = w.move(ctx, p, b, &target); err == nil && !p.isDead {
+				answered = p.now()
+			}
+			return finalUnlessSlave(err)
 		})
-		if err == nil {
-			answered = time.Now()
-		}
 	})
 	r.rule(func() {
-		if !answered.IsZero() && r.judges("moves", !r.isSafe(answered)) {
+		if !answered.IsZero() && r.judges("moves", !answered.isSafe()) {
 			w.checkRepeats(place{0, target}, asked)
 		}
-		answered = time.Time{}
+		answered = moment{}
 	})
 }
 

@@ -107,8 +107,8 @@ func (m *machine) observeRole() {
 	if m.reign == nil {
 		history := p.logHistory()
 		m.reign = &reign{
-			period: period{from: m.r.observed}, machine: m, history: history,
-			start: max(p.Replication().AcceptedFrom(), history.Last().Start), intact: math.MaxInt64, kept: math.MaxInt64,
+			period: period{from: m.r.observed}, machine: m, history: history, intact: math.MaxInt64,
+			start: max(p.Replication().AcceptedFrom(), history.Last().Start), kept: math.MaxInt64,
 		}
 		m.r.addReign(m.reign)
 	}
@@ -122,15 +122,16 @@ func (r *run) addReign(next *reign) {
 			continue
 		}
 		end, hasEpoch := next.endOf(former)
-		if !hasEpoch {
+		isRestart := i == len(r.reigns)-1 && former.machine == next.machine
+		switch {
+		case isRestart && (hasEpoch || r.isLone()): // it must lose nothing that its disk has
+			former.kept = min(former.kept, max(end, former.start, former.intact))
+		case hasEpoch:
+			former.kept = min(former.kept, end)
+		case !r.isLone():
 			mayPrevail := !former.isDisputed && (former.end > former.start || former.to.IsZero())
 			former.isDisputed, next.isDisputed = true, next.isDisputed || mayPrevail
-			continue
 		}
-		if i == len(r.reigns)-1 && former.machine == next.machine {
-			end = max(end, former.intact) // a restart must lose nothing that the disk has
-		}
-		former.kept = min(former.kept, end)
 	}
 	r.reigns = append(r.reigns, next)
 }
@@ -158,7 +159,7 @@ func (r *run) endDisputes() {
 	for _, g := range r.reigns {
 		if !g.isClosed {
 			_, hasEpoch := leader.reign.endOf(g)
-			g.isDisputed = !hasEpoch
+			g.isDisputed = !hasEpoch && !r.isLone()
 		}
 	}
 	leader.reign.kept = math.MaxInt64

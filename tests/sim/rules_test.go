@@ -47,9 +47,7 @@ func (t *topic) compare() {
 	if t.isRenumbered {
 		clear(t.seen)
 	}
-	for at, s := range t.seen { // before the nodes confirm the messages that they still have
-		t.judge(at, s)
-	}
+	t.judgeSightings() // before the nodes confirm the messages that they still have
 	t.compareNodes()
 	t.checkPlaces()
 	t.checkLosses()

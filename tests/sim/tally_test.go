@@ -43,7 +43,8 @@ func (t tally) String() string {
 			continue
 		}
 		checks := max(c.Checks, c.Excused) // a known fault can excuse a rule that counts no checks
-		table += fmt.Sprintf("%-24s %8d %8d %6.1f %%\n", rule, checks, c.Excused, float64(100*c.Excused)/float64(checks))
+		share := float64(100*c.Excused) / float64(checks)
+		table += fmt.Sprintf("%-24s %8d %8d %6.1f %%\n", rule, checks, c.Excused, share)
 	}
 	return table + "never excused: " + strings.Join(others, ", ")
 }

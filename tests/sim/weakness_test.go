@@ -97,6 +97,15 @@ func (r *run) isSafeAt(m *machine, seen time.Time) bool {
 	return !r.mayLose(seen) || !m.wasForked(period{seen, seen})
 }
 
+// keeps is isSafe for a record with a known origin.
+func (r *run) keeps(seen time.Time, o origin) bool {
+	if !r.mayLose(seen) {
+		return true
+	}
+	r.observe()
+	return !o.isLost()
+}
+
 // moment is when and where a node has confirmed a change. Its origin is the end of the log that has the change.
 type moment struct {
 	time.Time
@@ -120,5 +129,5 @@ func (p *process) nowSynced() moment {
 
 // isSafe reports whether the group must still have the change. It is false for the zero value.
 func (at moment) isSafe() bool {
-	return at.machine != nil && (!at.machine.r.mayLose(at.Time) || !at.isLost())
+	return at.machine != nil && at.machine.r.keeps(at.Time, at.origin)
 }
