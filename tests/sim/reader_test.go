@@ -103,10 +103,13 @@ func (g *reader) receive(p *process, records ...message.View) {
 	g.r.log("%s: %s gets %d of %s from %s at %v", p.name, g.group, len(all), g.name, all[0].id, all[0].place)
 }
 
-// flushed notes that the master has made a commit durable.
-func (g *reader) flushed(p *process, next place) {
+// flushed notes that the master has made a commit as safe as an append.
+func (g *reader) flushed(p *process, next place) { g.flushedAt(p, next, p.now()) }
+
+// flushedAt is flushed with a moment. That of [process.nowSynced] makes the commit survive a power cut, too.
+func (g *reader) flushedAt(p *process, next place, at moment) {
 	if !p.isDead {
-		g.durable[next.queue] = durableCommit{offset: next.offset, at: p.nowSynced()}
+		g.durable[next.queue] = durableCommit{offset: next.offset, at: at}
 	}
 }
 
@@ -202,7 +205,7 @@ func (g *reader) consume(o node.ConsumeOptions, handle func(*process, *node.Resu
 					// The loop has waited for the commit of its last batch, unless its node was no master meanwhile.
 					g.continuesAt(p, placedOf(&records[0]).place, time.Now())
 					if epoch == p.Status().Epoch && p.isCurrentMaster() {
-						g.flushed(p, next)
+						g.flushedAt(p, next, p.nowSynced())
 					}
 					next, epoch = placedOf(&records[len(records)-1]).place, p.Status().Epoch
 					next.offset++
