@@ -269,7 +269,7 @@ func (w *workQueue) checkInvisible(p *process, job placed, lease group.Lease) {
 	}
 	former, receipt := w.invisible[job], p.now()
 	// The call may have waited for a slow disk since the receipt began. If that gives a time in the future or long ago,
-	// the clock was set meanwhile, and the beginning is unknown.
+	// the clock was set during the call, and the beginning is unknown.
 	if waited := time.Since(lease.Until.Add(-ackWait - p.skew)); waited > 0 && waited < 2*callTimeout {
 		receipt.Time = receipt.Add(-waited)
 	} else if waited != 0 {

@@ -83,31 +83,42 @@ func (t *topic) checkVisible(p *process, at place) {
 // write is an attempt to store a message. mayBeStored is set if the message can be in the log in spite of an error.
 type write func(context.Context, *process) (mayBeStored bool, err error)
 
+// attempts is what a producer knows of its attempts to store a message.
+type attempts struct {
+	isUncertain bool  // one of them may have stored it
+	lowest      int64 // of the physical offsets at which that may have happened
+	last        error
+}
+
+// note adds an attempt that began when the log had a length.
+func (a *attempts) note(p *process, end int64, mayBeStored bool, err error) {
+	isSlave := errors.Is(err, warmlog.ErrRole)
+	if mayBeStored || !isSlave {
+		a.lowest = min(a.lowest, end)
+	}
+	a.isUncertain = a.isUncertain || mayBeStored || p.isDead || errors.Is(err, warmlog.ErrFailed)
+	if err == nil {
+		a.last = errDown // the answer is lost if another attempt follows
+	} else if !isSlave || a.isUncertain {
+		a.last = err
+	}
+}
+
 // store repeats a write until the master acknowledges it. A write without a key is repeated only if it has stored
 // nothing. The producer must not pause for longer than a drill allows.
 func (t *topic) store(id string, hasKey bool, attempt write) error {
 	r, began, limit, mustAccept := t.r, time.Now(), t.r.round.maxPause, t.r.round.mustAccept
-	var isUncertain bool
-	var last error
-	lowest := int64(math.MaxInt64) // of the physical offsets at which an attempt may have stored the message
+	a := attempts{lowest: math.MaxInt64}
 	err := r.atMaster(func(ctx context.Context, p *process) error {
-		if isUncertain && !hasKey {
-			return finalError{last}
+		if a.isUncertain && !hasKey {
+			return finalError{a.last}
 		}
 		end := p.logEnd()
 		mayBeStored, err := attempt(ctx, p)
-		if isUncertain && (mayBeStored || p.isDead) && p.mayForgetKey(began, lowest) {
+		if a.isUncertain && (mayBeStored || p.isDead) && p.mayForgetKey(began, a.lowest) {
 			r.mayRepeat[id] = true
 		}
-		if mayBeStored || !errors.Is(err, warmlog.ErrRole) {
-			lowest = min(lowest, end)
-		}
-		isUncertain = isUncertain || mayBeStored || p.isDead || errors.Is(err, warmlog.ErrFailed)
-		if err == nil {
-			last = errDown // the answer is lost if another attempt follows
-		} else if !errors.Is(err, warmlog.ErrRole) || isUncertain {
-			last = err
-		}
+		a.note(p, end, mayBeStored, err)
 		isRefusal := err != nil && p.state.Role == node.Master && !errors.Is(err, warmlog.ErrConflict)
 		if isRefusal && mustAccept && r.round.mustAccept {
 			t.fail("accepts", "%s refuses %s: %v", p.name, id, err)
@@ -115,10 +126,10 @@ func (t *topic) store(id string, hasKey bool, attempt write) error {
 		return err
 	})
 	if err != nil {
-		r.log("%s: %s has failed, uncertain: %v", t.name, id, isUncertain)
+		r.log("%s: %s has failed, uncertain: %v", t.name, id, a.isUncertain)
 	}
 	if took := time.Since(began); limit > 0 && r.round.maxPause > 0 && took > limit {
-		t.fail("pause", "the append of %s has taken %v, more than %v; last error: %v", id, took, limit, last)
+		t.fail("pause", "the append of %s has taken %v, more than %v; last error: %v", id, took, limit, a.last)
 	}
 	return err
 }
