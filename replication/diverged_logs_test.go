@@ -79,7 +79,7 @@ func quarantined(t *testing.T, e *end) []string {
 }
 
 // A master that has lost the end of its log copies it from its replica before it accepts messages. The slave is not
-// truncated, and no epoch begins.
+// truncated. An epoch begins there, because consumers may have read even more than the slave has.
 func TestMasterCopiesLostEnd(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		master, slave, p := pair(t, "127.0.0.1:0")
@@ -91,12 +91,12 @@ func TestMasterCopiesLostEnd(t *testing.T) {
 		if got := master.store.Replica().Ends().Written; got != end {
 			t.Fatalf("its log ends at %d instead of %d", got, end)
 		}
+		if at, hasEnded := master.node.EpochEnd(1); !hasEnded || at != end {
+			t.Errorf("the first epoch ends at %d instead of %d", at, end)
+		}
 		master.fill(300, 30)
 		caughtUp(t, slave, master)
 		end = master.store.Replica().Ends().Written
-		if epoch := master.node.Status().Epoch; epoch != 1 {
-			t.Errorf("epoch %d", epoch)
-		}
 		slave.stop()
 		master.stop()
 		sameLogs(t, master.dir, slave.dir, 0, end)
