@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"time"
 
@@ -19,7 +18,8 @@ import (
 func addResets(r *run) {
 	t := r.topic("resets", 1)
 	t.produce(time.Second)
-	for _, g := range []*reader{t.audit(), t.pullers("remote")} {
+	marked, unmarked := t.pullersWith("marked", r.pickHabits(true)), t.pullersWith("unmarked", r.pickHabits(false))
+	for _, g := range []*reader{t.audit(), marked, unmarked} {
 		g.isMovedBack = true
 		var target int64
 		var asked time.Time // zero: the last reset may have been lost
@@ -34,17 +34,23 @@ func addResets(r *run) {
 				target = max(b.first, b.end-rand.Int64N(20))
 				asked, g.maySkip[0] = time.Time{}, max(g.maySkip[0], target)
 				taken = resetAt{p.name, p.state.Epoch, r.trace.Len()}
-				g.sinceReset = &sinceReset{target: target, informed: []string{p.name}}
+				since := &sinceReset{target: target, informed: []string{p.name}}
+				g.sinceReset = since
 				r.log("%s: %s is reset to %d", p.name, g.group, target)
-				return p.Reset(t.name, g.group, 0, target)
+				if err = p.Reset(t.name, g.group, 0, target); err == nil {
+					since.takenAt = p
+				}
+				return err
 			})
 			if err == nil {
 				asked = began
 			}
 		})
 		r.rule(func() {
-			if !asked.IsZero() && r.isSafe(asked) && r.round.damaged == nil && !taken.isVoided(r) {
-				g.checkRepeats(place{0, target}, asked)
+			// A reset is saved at one node, and reaches the others later.
+			isDamaged := r.round.damaged != nil && r.round.damaged.name == taken.node
+			if !asked.IsZero() {
+				g.checkRepeats(place{0, target}, asked, !r.isSafe(asked) || isDamaged || taken.isVoided(r))
 			}
 			asked = time.Time{}
 		})
@@ -69,42 +75,14 @@ func (r *run) hasStartedOver(node string, traceFrom int) bool {
 	return strings.Contains(r.trace.String()[traceFrom:], `which starts over" node=`+node+" ")
 }
 
-// sinceReset is what the nodes have answered to the pulls of a group with one queue since its last reset.
-type sinceReset struct {
-	target     int64
-	informed   []string // the nodes that have taken the reset, or have answered a pull from its target on
-	isFollowed bool     // a node has given such an answer
-	next       int64    // of the consumer
-	// passed has the offsets that the consumer has left out after that, because another node has chosen a higher one.
-	passed []int64
-}
-
-// notePull notes the answer of a node. It also counts if the node has died since, although the consumer never gets it.
-func (s *sinceReset) notePull(p *process, req node.PullRequest, result node.PullResult, records int) {
-	from, isChosen := result.NextOffset-result.Lost-int64(records), result.Moved || req.Offset == node.Committed
-	switch {
-	case from == s.target:
-		s.informed, s.isFollowed, s.next = append(s.informed, p.name), true, from
-	case s.isFollowed && isChosen && !p.isDead && !slices.Contains(s.informed, p.name):
-		for offset := s.next; offset < from; offset++ {
-			s.passed = append(s.passed, offset)
-		}
-	}
-	if !p.isDead {
-		s.next = result.NextOffset
-	}
-}
-
-// checkRepeats checks that the group has got the messages of a queue from an offset on since a time.
-func (g *reader) checkRepeats(from place, since time.Time) {
+// checkRepeats checks that the group has got the messages of a queue from an offset on since a time. mayBeLost
+// is set if a fault may have taken the move back.
+func (g *reader) checkRepeats(from place, since time.Time, mayBeLost bool) {
 	for at := from; at.offset < g.bounds[at.queue].end; at.offset++ {
-		isGone := at.offset < g.bounds[at.queue].first || g.r.limits.removesUnread
-		if g.gotAt[at].Before(since) && !g.reported[at] && !isGone {
-			rule := "moves"
-			if g.sinceReset != nil && slices.Contains(g.sinceReset.passed, at.offset) {
-				rule = "moved-on-by-other-node"
-			}
-			g.fail(rule, "%s was moved to %v at %s, but has not got %v since",
+		isGone := at.offset < g.bounds[at.queue].first || g.isWorkQueue && g.r.limits.removesUnread
+		isMissing := g.gotAt[at].Before(since) && !g.reported[at] && !isGone
+		if g.r.judges("moves", mayBeLost || isMissing && g.unprotected[at]) && isMissing {
+			g.fail("moves", "%s was moved to %v at %s, but has not got %v since",
 				g.group, from, since.Format("04:05.000"), at)
 		}
 	}

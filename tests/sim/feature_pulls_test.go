@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"math/rand/v2"
 	"time"
 
 	"github.com/warmlog/warmlog"
@@ -20,22 +21,29 @@ func addPulls(r *run) {
 	t.produce(time.Second)
 	r.operation(2*time.Second, func() { sendByTable(t) })
 	t.pullers("remote")
+	var newGroups int
+	r.operation(5*time.Second, func() { // a group begins when its first offsets may not reach the slaves
+		if newGroups < 2 && r.hasBadPath {
+			newGroups++
+			h := habits{hasMarks: true, ahead: rand.N(3), isSteady: true, isNew: true}
+			r.startClients(func() { t.pullersWith(fmt.Sprint("new-", newGroups), h) })
+		}
+	})
 	pullAny(t.withOffsets("staying", false))
 }
 
 // sendByTable appends a message at the node that a client's table selects.
 func sendByTable(t *topic) {
 	m, id := t.message()
-	var result warmlog.Appended
-	err := newTable().Append(func(address string) error {
-		return t.r.named(address).call(t.r.ctx, func(ctx context.Context, p *process) (err error) {
-			result, err = p.Append(ctx, m)
+	_ = newTable().Append(func(address string) error {
+		return t.r.named(address).call(t.r.ctx, func(ctx context.Context, p *process) error {
+			result, err := p.Append(ctx, m)
+			if err == nil {
+				t.acknowledgeAt(p, id, result)
+			}
 			return err
 		})
 	})
-	if err == nil {
-		t.acknowledge(id, result)
-	}
 }
 
 // seekToEnd lets a new group pull beyond the end, after a planned promotion. It must not go back to its offset.
@@ -55,39 +63,6 @@ func (t *topic) seekToEnd(ctx context.Context, p *process) error {
 		t.fail("seeks-end", "%s moves a pull beyond the end %d to %d", p.name, b.end, result.NextOffset)
 	}
 	return errors.Join(err, p.DeleteGroup(req.Group))
-}
-
-// pullers adds a group with a consumer for each queue, which takes the steps in the comment of package node.
-func (t *topic) pullers(group string) *reader {
-	g := t.withOffsets(group, false)
-	for queue := range t.queues {
-		table, batch := newTable(), new(getmessage.Batch)
-		req := g.request(queue)
-		t.r.remote(func() error {
-			send := func(ctx context.Context, address string) (result node.PullResult, err error) {
-				err = t.r.named(address).call(ctx, func(ctx context.Context, p *process) (err error) {
-					if result, err = p.Pull(ctx, req, batch); err == nil {
-						g.takePull(p, req, result, batch)
-					}
-					return err
-				})
-				if err != nil {
-					req.Offset = node.Committed // the lost answer may have moved the consumer
-				}
-				return result, err
-			}
-			result, err := table.PullContext(t.r.ctx, req, send)
-			if err != nil {
-				return err
-			}
-			req.Offset = result.NextOffset
-			t.r.dawdle(t.r.ctx)
-			return t.r.named(result.From.Address).call(t.r.ctx, func(_ context.Context, p *process) error {
-				return p.Commit(t.name, group, queue, result.NextOffset)
-			})
-		})
-	}
-	return g
 }
 
 // request returns the first pull of a consumer.
@@ -112,9 +87,6 @@ func (g *reader) stayingRequests() (all []node.PullRequest) {
 // takePull notes the answer to a pull, and releases its batch.
 func (g *reader) takePull(p *process, req node.PullRequest, result node.PullResult, batch *getmessage.Batch) {
 	defer batch.Release()
-	if g.sinceReset != nil {
-		g.sinceReset.notePull(p, req, result, len(batch.Records()))
-	}
 	if p.isDead {
 		return
 	}
@@ -122,14 +94,14 @@ func (g *reader) takePull(p *process, req node.PullRequest, result node.PullResu
 		g.r.log("%s: %s is moved from %d to %d in %s/%d",
 			p.name, g.group, req.Offset, result.NextOffset, g.name, req.QueueID)
 	}
-	g.hasReturned = g.hasReturned || p.state.Epoch < g.lastEpoch && !g.r.isSafe(time.Now())
-	g.lastEpoch = max(g.lastEpoch, p.state.Epoch)
 	first := place{req.QueueID, result.NextOffset - int64(len(batch.Records()))}
 	if _, isPassed := g.gotAt[first]; isPassed && result.Lost == 0 && (result.Moved || req.Offset == node.Committed) {
 		g.hasGoneBack = true
 	}
 	g.skipCorrupt(p, batch.Corrupt)
-	g.lose(p, place{req.QueueID, result.NextOffset - result.Lost}, result.Lost)
+	if result.Moved {
+		g.lose(p, place{req.QueueID, result.NextOffset - result.Lost}, result.Lost)
+	}
 	g.receive(p, batch.Records()...)
 }
 
@@ -152,8 +124,8 @@ func pullAny(g *reader) {
 				return err
 			}
 			g.takePull(p, requests[i], result, &batch)
-			last, requests[i].Offset = p, result.NextOffset
-			return p.Commit(g.name, g.group, int32(i), result.NextOffset)
+			last, requests[i].Offset, requests[i].Mark = p, result.NextOffset, result.Mark
+			return p.CommitMarked(g.name, g.group, int32(i), result.NextOffset, result.Mark)
 		})
 	})
 }
@@ -219,7 +191,7 @@ func (g *reader) follow(p *process, from int64) error {
 		if chance(8) {
 			_ = p.sync(ctx)
 		} else if chance(4) && p.FlushOffsets(ctx) == nil && p.isCurrentMaster() {
-			g.flushed(p, place{0, item.Next})
+			g.flushedAt(p, place{0, item.Next}, p.nowSynced())
 		}
 	}
 	return nil

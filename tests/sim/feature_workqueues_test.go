@@ -421,7 +421,7 @@ func addSeeks(r *run) {
 	})
 	r.rule(func() {
 		if !answered.IsZero() && r.judges("moves", !answered.isSafe()) {
-			w.checkRepeats(place{0, target}, asked)
+			w.checkRepeats(place{0, target}, asked, false)
 		}
 		answered = moment{}
 	})

@@ -20,12 +20,6 @@ type knownFault struct {
 
 var knownFaults = []knownFault{
 	{
-		// A pull does not name the epoch of its offset. So a master cannot tell that the consumer has been at the
-		// former master again since it was moved.
-		name:     "back-at-former-master",
-		explains: func(_ *run, v violation) bool { return v.rule == "skips-after-former-master" },
-	},
-	{
 		// A node gives a corrupt record up while the nodes that have it are away, and none of them is a source. If that
 		// is a record of the journal, messages are repeated or lost, and only the log of the node still says so after a
 		// restart.
@@ -58,17 +52,5 @@ var knownFaults = []knownFault{
 			isNamed := func(key string) bool { return strings.Contains(v.text, key) }
 			return r.hasArchive() && slices.ContainsFunc(r.archive.sweptBlindly, isNamed)
 		},
-	},
-	{
-		// A node that lacks the last commits of a group gives its consumer an old offset. TrimConsumed removes the
-		// messages from there on, and the master reports them as lost although the group has consumed them.
-		name: "outdated-offset", isHarmless: true,
-		explains: func(_ *run, v violation) bool { return v.rule == "false-gap-after-return" },
-	},
-	{
-		// A pull does not name the reset that its offset follows. So a node that lacks the last reset can give the
-		// consumer a higher offset, from an earlier reset or commit. The nodes that have it do not move it again.
-		name: "undone-reset", isHarmless: true,
-		explains: func(_ *run, v violation) bool { return v.rule == "moved-on-by-other-node" },
 	},
 }

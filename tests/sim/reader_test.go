@@ -25,10 +25,9 @@ type reader struct {
 	durable map[int32]durableCommit
 	// hasGoneBack is set once a node has answered a pull with an offset that the group had passed.
 	hasGoneBack bool
-	// lastEpoch is the highest in which a pull was answered. hasReturned is set if a node has then answered in a
-	// lower one, while the group could lose messages.
-	lastEpoch   int64
-	hasReturned bool
+	// lacksMarks is set for consumers that pull without marks. unprotected has the places that they may then skip.
+	lacksMarks  bool
+	unprotected map[place]bool
 	// isMovedBack is set if a client resets the group, or seeks.
 	isMovedBack bool
 	// sinceReset is nil until a client has called Node.Reset.
@@ -49,7 +48,7 @@ type durableCommit struct {
 func (t *topic) reader(group string) *reader {
 	g := &reader{
 		topic: t, group: group, got: map[placed]time.Time{}, gotAt: map[place]time.Time{}, reported: map[place]bool{},
-		maySkip: make([]int64, t.queues), durable: map[int32]durableCommit{},
+		maySkip: make([]int64, t.queues), durable: map[int32]durableCommit{}, unprotected: map[place]bool{},
 	}
 	t.readers = append(t.readers, g)
 	return g
@@ -148,9 +147,8 @@ func (g *reader) lose(p *process, from place, count int64) {
 	switch {
 	case wasConsumed && g.isMovedBack && !g.r.hasArchive(): // to messages that retention has deleted since
 		w = warranted
-	case w == unwarranted && wasConsumed && g.hasGoneBack:
-		g.fail("false-gap-after-return", "%s tells %s that %d messages from %v are lost", p.name, g.group, count, from)
-		return
+	case w == unwarranted && wasConsumed && g.hasGoneBack && g.lacksMarks: // it may have followed a reset elsewhere
+		w = possible
 	case g.r.limits.removesUnread && !g.r.hasArchive(): // keeps-messages checks those limits
 		w = warranted
 	case w == unwarranted && g.expires != nil:

@@ -158,10 +158,6 @@ func (t *topic) checkArrivals() {
 
 // checkDeliveries checks that the group has got each message, or a report of its loss.
 func (g *reader) checkDeliveries() {
-	rule := "no-skip"
-	if g.hasReturned {
-		rule, g.hasReturned = "skips-after-former-master", false
-	}
 	for queue, b := range g.bounds {
 		for offset := g.maySkip[queue]; offset < b.end; offset++ {
 			at := place{int32(queue), offset}
@@ -170,7 +166,7 @@ func (g *reader) checkDeliveries() {
 				g.r.judges("no-skip", w == possible)
 			}
 			if w == unwarranted {
-				g.fail(rule, "%s has never got %q at %v, and no report", g.group, g.seen[at].id, at)
+				g.fail("no-skip", "%s has never got %q at %v, and no report", g.group, g.seen[at].id, at)
 			}
 		}
 	}
@@ -190,7 +186,7 @@ func (g *reader) delivery(at place) warrant {
 	case g.rejects != nil:
 		return warrantOf(isKnown && g.rejects(id), !isKnown)
 	case !g.isWorkQueue:
-		return unwarranted
+		return warrantOf(false, g.unprotected[at])
 	case isRemoved && g.r.limits.removesUnread && !g.r.hasArchive(): // keeps-messages checks those limits
 		return warranted
 	case isRemoved && g.mayBeGone(at):

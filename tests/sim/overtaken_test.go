@@ -1,0 +1,120 @@
+//go:build linux
+
+package sim_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/testing/memnet"
+	"github.com/warmlog/warmlog/message"
+)
+
+// drillOvertakenConsumers lets a static master lose messages that consumers have read. They go on only when other
+// messages have taken their offsets, so that no node can tell from the offsets alone what has happened.
+func drillOvertakenConsumers(r *run, master, slave *machine) {
+	t := r.overtakenTopic(master)
+	t.putAt(master, 5)
+	time.Sleep(3 * time.Second) // the slaves get the offsets
+	r.weaken(r.round.began, "the master goes on alone")
+	master.setPaths(memnet.Fault{Cut: memnet.Reset})
+	master.goOnAlone()
+	r.startClients(func() {
+		h := r.pickHabits(true)
+		h.isSteady, h.isNew = true, true
+		t.pullersWith(fmt.Sprint("new-", len(t.readers)), h)
+	})
+	t.putAt(master, 3)
+	time.Sleep(time.Second)
+	r.round.areConsumersStopped = true // each still takes the answer to its long poll
+	t.putAt(master, 8)
+	time.Sleep(50 * time.Millisecond)
+	next := master.loseNewest(slave)
+	t.putAt(next, 20)
+	if r.plan.IntN(3) == 0 {
+		t.monitorAt(next)
+	}
+	r.round.areConsumersStopped = false
+	time.Sleep(6 * time.Second)
+}
+
+// overtakenTopic returns the topic of the drill. The first call adds it, with groups that all nodes know.
+func (r *run) overtakenTopic(master *machine) (t *topic) {
+	const name = "overtaken"
+	if i := slices.IndexFunc(r.topics, func(t *topic) bool { return t.name == name }); i >= 0 {
+		return r.topics[i]
+	}
+	r.startClients(func() {
+		prepared := len(r.preparations)
+		t = r.topic(name, 1)
+		t.pullersWith("marked", r.pickHabits(true))
+		t.pullersWith("unmarked", r.pickHabits(false))
+		t.pullersWith("steady", habits{commitsAtMaster: true, isSteady: true})
+		for _, prepare := range r.preparations[prepared:] {
+			if err := master.command("a new group", prepare); err != nil {
+				r.abort("available", "%s refuses a new group: %v", master.name, err)
+			}
+		}
+	})
+	return t
+}
+
+// goOnAlone lets a master accept messages without slaves.
+func (m *machine) goOnAlone() {
+	if m.r.acks > 0 {
+		_ = m.command("LowerAcks 0", func(ctx context.Context, p *process) error { return p.LowerAcks(ctx, 0) })
+	}
+}
+
+// loseNewest makes the group lose the newest messages of a master that is cut off. It returns the next master.
+func (m *machine) loseNewest(slave *machine) *machine {
+	r := m.r
+	switch way := r.plan.IntN(2); {
+	case way == 0 && r.hasFault("power-cut") && r.durability != warmlog.Flushed:
+		m.cutPower()
+		r.reconnect()
+		m.start()
+		r.await(r.running, goal{name: "leads", isUrgent: true, check: r.follows})
+		return m
+	case r.plan.IntN(2) == 0:
+		m.crash(false)
+	}
+	_ = slave.promote()
+	slave.goOnAlone()
+	return slave
+}
+
+// putAt appends one batch at a machine, if that accepts it.
+func (t *topic) putAt(m *machine, count int) {
+	all, ids := make([]*message.Message, count), make([]string, count)
+	for i := range all {
+		all[i], ids[i] = t.message()
+		all[i].Body = all[i].Body[:20] // the batch must fit into a segment
+	}
+	_ = m.command(fmt.Sprint("a batch of ", count), func(ctx context.Context, p *process) error {
+		placed, err := p.Put(ctx, warmlog.PutOptions{}, all...)
+		if err == nil {
+			for i, result := range placed {
+				t.acknowledgeAt(p, ids[i], result)
+			}
+		}
+		return err
+	})
+}
+
+// monitorAt asks a node for the offsets of the groups, and waits until time alone no longer makes it doubt a commit.
+func (t *topic) monitorAt(m *machine) {
+	r := t.r
+	for _, g := range t.readers {
+		_ = m.command("a monitor asks", func(ctx context.Context, p *process) error {
+			_, _, err := p.Offset(ctx, t.name, g.group, 0)
+			return err
+		})
+	}
+	r.round.areClientsPaused = true
+	time.Sleep(2*time.Minute + time.Second)
+	r.round.areClientsPaused = false
+}

@@ -1,0 +1,32 @@
+//go:build linux
+
+package sim_test
+
+import "github.com/warmlog/warmlog/internal/testing/planted"
+
+// markBugs let consumers skip messages after a move, or tell them of losses that they have not had.
+var markBugs = []planted.Bug{
+	bug("not-sent-back", "progress/commit.go",
+		"if offset != s.offset && s.ignores(offset) {",
+		`if offset != s.offset && s.ignores(offset) && (s.isMoved() || !planted("not-sent-back")) {`),
+	bug("reset-reported-once", "progress/commit.go",
+		"c.notePullLocked(k, queue, s, exists, false)",
+		`c.notePullLocked(k, queue, s, exists, s.limit == reset && planted("reset-reported-once"))`),
+	bug("monitor-validates", "progress/move.go",
+		"s.epoch < c.lossIn", `s.epoch < c.lossIn && !planted("monitor-validates")`),
+	bug("mark-without-epoch", "progress/mark.go",
+		"offset = p.offset\n", `if offset = p.offset; planted("mark-without-epoch") { offset = m.Offset };`),
+	bug("mark-without-reset", "progress/mark.go",
+		"&& !isLowered {", `&& !isLowered && (own.limit == reset || !planted("mark-without-reset")) {`),
+	bug("outdated-commit-counts", "progress/mark.go",
+		"; outcome != positions.Taken {", `; outcome != positions.Taken && !planted("outdated-commit-counts") {`),
+	bug("unknown-mark-served", "internal/node/offsets/marks.go",
+		"case !isKnown ||", `case !isKnown && planted("unknown-mark-served"):
+		case !isKnown ||`),
+	bug("epoch-outlasts-power-cut", "replication/internal/core/leader.go",
+		"compared && c.isLossless(&n))", `compared && (c.isLossless(&n) || planted("epoch-outlasts-power-cut")))`),
+	bug("consumed-is-lost", "internal/node/router/marks.go",
+		"if p.Mark.IsZero() && (", `if planted("consumed-is-lost") || p.Mark.IsZero() && (`),
+}
+
+func init() { bugs = append(bugs, markBugs...) }

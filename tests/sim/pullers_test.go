@@ -1,0 +1,261 @@
+//go:build linux
+
+package sim_test
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/node"
+)
+
+// habits are the ways in which the consumers of a group are careless.
+type habits struct {
+	hasMarks bool
+	// ahead is the number of pulls that a consumer makes before it commits one. Without marks it is at most 1, because
+	// a later commit could follow the first read after a move.
+	ahead int
+	// commitsAtMaster makes it commit at whichever node leads, and not at the one that has answered.
+	commitsAtMaster bool
+	// isSteady keeps it from restarting, and from asking for the offset of its group after an error. Both would hide a
+	// wrong offset.
+	isSteady bool
+	// isNew is set for a group that no node knows. Its consumers must be steady.
+	isNew bool
+}
+
+// pickHabits returns habits by the plan.
+func (r *run) pickHabits(hasMarks bool) habits {
+	h := habits{hasMarks: hasMarks, ahead: r.plan.IntN(2), commitsAtMaster: r.plan.IntN(2) == 0}
+	h.isSteady = r.plan.IntN(3) == 0
+	if hasMarks {
+		h.ahead *= 1 + r.plan.IntN(3)
+	}
+	return h
+}
+
+// pullers adds a group with a consumer for each queue, which follows the advice of the nodes.
+func (t *topic) pullers(group string) *reader {
+	return t.pullersWith(group, t.r.pickHabits(t.r.plan.IntN(3) > 0))
+}
+
+func (t *topic) pullersWith(group string, h habits) *reader {
+	g := t.withOffsets(group, false)
+	g.lacksMarks = !h.hasMarks
+	for queue := range t.queues {
+		c := &puller{reader: g, habits: h, queue: queue}
+		c.restart()
+		t.r.remote(c.step)
+	}
+	return g
+}
+
+// startClients calls add, and starts the clients that it adds to a run which has begun.
+func (r *run) startClients(add func()) {
+	running := len(r.clients)
+	add()
+	for _, client := range r.clients[running:] {
+		go client()
+	}
+}
+
+// puller is the consumer of one queue in another process.
+type puller struct {
+	*reader
+	habits
+	queue int32
+
+	table    *node.Table
+	batch    getmessage.Batch
+	next     node.PullRequest
+	held     []answer // not committed yet, the oldest first
+	hasBegun bool
+	// epoch is the highest one in which it has got an answer, and offset is where that answer has left it.
+	epoch, offset int64
+}
+
+// answer is the result of a pull.
+type answer struct {
+	node.PullResult
+	reset *sinceReset // the last one of the group before the result
+}
+
+// restart forgets all that the process of the consumer knows. Its table begins with any node.
+func (c *puller) restart() {
+	addresses := []string{"a", "b", "c"}
+	rand.Shuffle(len(addresses), func(i, j int) { addresses[i], addresses[j] = addresses[j], addresses[i] })
+	c.table, c.next, c.held = node.NewTable(addresses...), c.request(c.queue), nil
+}
+
+func (c *puller) step() error {
+	r := c.r
+	if !c.isSteady && !r.round.areClientsPaused && (chance(60) || r.hasBadPath && chance(8)) {
+		r.log("a consumer of %s in %s/%d restarts", c.group, c.name, c.queue)
+		c.restart()
+	}
+	result, err := c.table.PullContext(r.ctx, c.next, c.pull)
+	if err != nil {
+		return err
+	}
+	c.next.Offset = result.NextOffset
+	if c.hasMarks {
+		c.next.Mark = result.Mark
+	}
+	c.held = append(c.held, answer{result, c.sinceReset})
+	r.dawdle(r.ctx)
+	ahead := c.ahead
+	if r.round.areClientsPaused { // the group must reach the end
+		ahead = 0
+	}
+	for ; len(c.held) > ahead; c.held = c.held[1:] {
+		err = c.commit(c.held[0])
+	}
+	return err
+}
+
+// pull sends the next request to a node. The consumer gets the messages only if the answer arrives.
+func (c *puller) pull(ctx context.Context, address string) (result node.PullResult, err error) {
+	defer c.batch.Release()
+	var from *process
+	err = c.r.named(address).call(ctx, func(ctx context.Context, p *process) (err error) {
+		from = p
+		if result, err = p.Pull(ctx, c.next, &c.batch); err == nil && c.sinceReset != nil {
+			c.sinceReset.noteRead(p, c.next, result, len(c.batch.Records()))
+		}
+		return err
+	})
+	if err == nil {
+		if c.take(from, result); from.isDead {
+			err = errDown
+		}
+	}
+	if err != nil && !c.isSteady && chance(2) {
+		if c.next.Offset = node.Committed; !c.hasMarks {
+			c.held = nil
+		}
+	}
+	return result, err
+}
+
+// take notes an answer that has arrived.
+func (c *puller) take(p *process, result node.PullResult) {
+	records := c.batch.Records()
+	first := place{c.queue, result.NextOffset - int64(len(records))}
+	if c.isNew && !c.hasBegun { // it begins at the first message that is left
+		c.maySkip[c.queue] = first.offset
+	}
+	c.hasBegun = true
+	if !c.hasMarks {
+		c.noteLimits(p, first.offset, result)
+	}
+	if len(records) > 0 && len(c.batch.Corrupt) == 0 && (c.hasMarks || p.isCurrentMaster()) {
+		c.checkPrevious(p, "continues", first, records[0].PhysicalOffset())
+	}
+	c.takePull(p, c.next, result, &c.batch)
+}
+
+// noteLimits excuses the offsets that a consumer without marks may skip, because it has taken an offset from a node
+// that lacks the last fail-over or the last reset: see docs/guarantees.md.
+func (c *puller) noteLimits(p *process, first int64, result node.PullResult) {
+	isReplaced := p.state.Epoch < c.epoch && c.r.mayLose(time.Now())
+	isChosen := result.Moved || c.next.Offset == node.Committed
+	to := c.offset
+	if isReplaced {
+		to = result.NextOffset
+	} else if isChosen && c.sinceReset.isMissedAt(p) {
+		to = first
+	}
+	for offset := c.offset; offset < to; offset++ {
+		c.unprotected[place{c.queue, offset}] = true
+	}
+	if !isReplaced {
+		c.epoch, c.offset = max(c.epoch, p.state.Epoch), result.NextOffset
+	}
+}
+
+// checkPrevious checks that the group has got the message that a node has before a place, if its record lies below a
+// physical offset. It finds a skip at once, also one that a later repetition would hide.
+func (c *puller) checkPrevious(p *process, rule string, next place, below int64) {
+	at, epoch := place{next.queue, next.offset - 1}, p.epoch()
+	if at.offset < c.maySkip[at.queue] || c.reported[at] {
+		return
+	}
+	if b, err := c.boundsAt(p.Store(), at.queue); err != nil || at.offset < b.first || at.offset >= b.end {
+		return
+	}
+	var batch getmessage.Batch
+	defer batch.Release()
+	// A read without a group could count as that of a consumer.
+	req := getmessage.Request{Topic: c.name, Group: "oracle", QueueID: at.queue, Offset: at.offset, MaxMessages: 1}
+	req.Verify = true
+	if p.Store().Get(c.r.ctx, &req, &batch) != nil || len(batch.Records()) == 0 || p.isDead || p.epoch() != epoch {
+		return
+	}
+	v := &batch.Records()[0]
+	m := placedOf(v)
+	if _, hasGot := c.got[m]; m.place != at || v.PhysicalOffset() >= below {
+		return
+	} else if c.r.judges(rule, !hasGot && c.unprotected[at]) && !hasGot {
+		c.fail(rule, "%s is at %v at %s, but has never got %s before it", c.group, next, p.name, m.id)
+	}
+}
+
+// commit commits an answer. A mark that has arrived stays valid or fails, so the consumer needs no retry.
+func (c *puller) commit(a answer) error {
+	mark, m := a.Mark, c.r.named(a.From.Address)
+	if !c.hasMarks {
+		mark = warmlog.Mark{}
+	}
+	if leader := c.r.leader(); c.commitsAtMaster && leader != nil {
+		m = leader.machine
+	}
+	return m.call(c.r.ctx, func(ctx context.Context, p *process) error {
+		reset, end := c.sinceReset, p.logEnd()
+		isTaken := reset != nil && reset.takenAt == p
+		isOutdated, isPending := isTaken && reset != a.reset, isTaken && !reset.isFollowed
+		err := p.CommitMarked(c.name, c.group, c.queue, a.NextOffset, mark)
+		if errors.Is(err, warmlog.ErrMoved) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		offset, _, err := p.Offset(ctx, c.name, c.group, c.queue) // as a monitor does
+		if err != nil || p.isDead || offset != a.NextOffset || reset != c.sinceReset {
+			return err
+		}
+		if isTaken && c.r.judges("keeps-reset", false) && (isPending || isOutdated && c.hasMarks) && offset > reset.target {
+			c.fail("keeps-reset", "%s has taken the commit of %d after the reset of %s to %d",
+				p.name, offset, c.group, reset.target)
+		}
+		if p.isCurrentMaster() {
+			c.checkPrevious(p, "commits-read", place{c.queue, offset}, end)
+		}
+		return nil
+	})
+}
+
+// sinceReset is what the nodes have answered to the pulls of a group with one queue since its last reset.
+type sinceReset struct {
+	target     int64
+	takenAt    *process // nil until Reset has returned
+	informed   []string // the nodes that have taken the reset, or have answered a pull from its target on
+	isFollowed bool     // a node has read there for the consumer, or has given it an offset of its own choice
+}
+
+// noteRead notes the answer of a node. It also counts if the consumer never gets it.
+func (s *sinceReset) noteRead(p *process, req node.PullRequest, result node.PullResult, records int) {
+	if from := result.NextOffset - result.Lost - int64(records); from == s.target {
+		s.informed = append(s.informed, p.name)
+	}
+	s.isFollowed = s.isFollowed || req.Offset <= s.target || !result.Moved && p == s.takenAt
+}
+
+// isMissedAt reports whether a node may lack a reset that the consumer has followed. s may be nil.
+func (s *sinceReset) isMissedAt(p *process) bool {
+	return s != nil && s.isFollowed && !slices.Contains(s.informed, p.name)
+}
