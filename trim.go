@@ -107,6 +107,7 @@ func (s *Store) trim(ctx context.Context, topic string, id int32, below int64) e
 func (s *Store) trimToCount(ctx context.Context, term int64, topic string, count int64) error {
 	queues := s.view.Recorded()
 	var wanted []wantedTrim
+	var trimmed []consumequeue.Named
 	for _, id := range queues.IDs(topic) {
 		q, ok := queues.Find(topic, id)
 		if !ok {
@@ -121,7 +122,12 @@ func (s *Store) trimToCount(ctx context.Context, term int64, topic string, count
 			return err
 		}
 		if ok {
-			wanted = append(wanted, wantedTrim{point, end - count})
+			wanted, trimmed = append(wanted, wantedTrim{point, end - count}), append(trimmed, point.Queue())
+		}
+	}
+	if s.groups != nil && len(trimmed) > 0 {
+		if err := s.groups.BeforeTrim(ctx, trimmed); err != nil {
+			return err
 		}
 	}
 	_, err := s.appendPoints(ctx, work.Class{}, term, trim.ByLimit, wanted...)
