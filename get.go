@@ -144,6 +144,9 @@ func (s *Store) get(ctx context.Context, req *getmessage.Request, b *getmessage.
 		if err != nil && s.outOfService(err, found) {
 			err = s.reader.Get(ctx, shown, req, b)
 		}
+		if err == nil && b.Status == getmessage.OffsetTooSmall && s.mayRepeat(ctx, found, req, b.MinOffset) {
+			err = s.getRepeated(ctx, found, *req, b)
+		}
 		if !read.Ended() {
 			return read, err
 		}

@@ -63,6 +63,7 @@ func (s *Store) changeRole(ctx context.Context, role getmessage.Role, limit int6
 		if err := s.promote(ctx, limit); err != nil {
 			return err
 		}
+		s.retention.NoteLead()
 	}
 	s.dispatch.SetForeign(role == getmessage.Slave)
 	s.reader.SetRole(role)

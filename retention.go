@@ -309,6 +309,7 @@ func (s *Store) openRetention() error {
 		Timeline: s.timeline, Records: s.bulkRecords(), Trimmer: retentionHost{s},
 		Progress: s.groups, NodeGroups: parts.SetupOf(o).NodeGroups, KeyWindow: o.Deduplication.Window,
 		Paused: o.PauseRetention, FixedSegmentSize: o.SegmentSize != 0, Closing: s.run.Done(),
+		HasCrashed:     s.recovered.Plan.Unclean,
 		Inherited:      s.state.Last().Inherited,
 		Expiring:       retentionEvent(o.Events.Expiring, publicExpired),
 		Expired:        retentionEvent(o.Events.Expired, publicExpired),

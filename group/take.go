@@ -325,6 +325,7 @@ func (t *taking) step(ctx context.Context) (more bool, err error) {
 		get.Filter = t.req.Filter
 	}
 	generation.SetOwnRead(&get)
+	generation.SetOfWorkQueue(&get)
 	generation.Forget(&b.Batch) // the journal has the position, which other workers move
 	if err := g.store.Get(ctx, &get, &b.Batch); err != nil || b.Status == getmessage.OffsetFoundNull {
 		return false, err

@@ -53,6 +53,7 @@ type RequestMark struct {
 	isMovable bool
 	isRelayed bool
 	isWatched bool
+	isOfWork  bool
 	fetchMode FetchMode
 }
 
@@ -70,6 +71,12 @@ func SetOwnRead(r Request) { r.ownMark().isOwnRead = true }
 
 // IsOwnRead reports whether [SetOwnRead] was called for a request.
 func IsOwnRead(r Request) bool { return r.ownMark().isOwnRead }
+
+// SetOfWorkQueue marks a request whose offset is from the state of a work queue.
+func SetOfWorkQueue(r Request) { r.ownMark().isOfWork = true }
+
+// IsOfWorkQueue reports whether [SetOfWorkQueue] was called for a request.
+func IsOfWorkQueue(r Request) bool { return r.ownMark().isOfWork }
 
 // SetWatched marks the request of a reader that has a watcher of the queue, and waits for that after each batch. The
 // store then leaves the rest of the log to the dispatcher, so the MaxOffset of a batch with records can be too low.

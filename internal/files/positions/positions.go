@@ -67,6 +67,8 @@ type Source struct {
 	Applied int64 `json:"applied"`
 	// Fork is the place at which the log has changed its history, if the entries are not fitted to it yet.
 	Fork *Fork `json:"fork,omitempty"`
+	// LostCommits is the physical offset below which groups may have consumed more messages than the table shows.
+	LostCommits int64 `json:"lostCommits,omitempty"`
 }
 
 // Queues answers the questions of a table about its log. The table calls it with its lock held.

@@ -90,6 +90,7 @@ func Open(ctx context.Context, dir string, o Options) (*Node, error) {
 	}
 	p := parts.Of(n.store)
 	n.offsets.SetFence(p.Retention.Fence())
+	p.Retention.NoteLostCommits(n.offsets.LostCommits())
 	n.states, n.statesAdded = p.States, p.States.Hold() // a slave may truncate as soon as it connects
 	o.Replication.Received = n.receive
 	recovered := p.Appender.End()

@@ -53,6 +53,9 @@ func newTable(o Options, stored *progress.Offsets) *Table {
 	return t
 }
 
+// LostCommits returns positions.Source.LostCommits of the file that was loaded. Call it before [Table.Attach].
+func (t *Table) LostCommits() int64 { return t.source.LostCommits }
+
 // Save writes the table to its file. It logs the first of a series of failures, and their end.
 func (t *Table) Save() error {
 	t.saving.Lock()
@@ -70,6 +73,7 @@ func (t *Table) saveLocked(ctx context.Context) error {
 	}
 	source, _ := t.catchUp(ctx) // after an error the file claims fewer records
 	state := savedState{t.consumers.Changes(), source.Applied}
+	source.LostCommits = t.log.LostCommits(t.closing.Load())
 	text, measured := t.encode(source)
 	t.sizeMu.Lock()
 	t.size = measured

@@ -32,6 +32,12 @@ func (g *Groups) Reading(topic, group string, queue int32, offset int64) {
 	}
 }
 
+// HasOffsetUpTo implements [parts.Groups].
+func (g *Groups) HasOffsetUpTo(topic, group string, queue int32, offset int64) bool {
+	at, found := g.Table.Offset(Position{Topic: topic, Group: group, Queue: queue})
+	return found && at <= offset
+}
+
 // Commit implements [parts.Groups].
 func (g *Groups) Commit(ctx context.Context, c parts.Commit, batch parts.Batch) error {
 	return g.Table.commitResults(ctx, c, batch)

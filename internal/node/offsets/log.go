@@ -3,6 +3,7 @@ package offsets
 import (
 	"context"
 	"fmt"
+	"math"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
@@ -45,6 +46,8 @@ type Log interface {
 	CheckReplicas() error
 	// HasRecords reports whether the log has ever had a record of commits.
 	HasRecords() bool
+	// LostCommits is that of retention.Manager, for the file of a node that runs or closes.
+	LostCommits(isClosing bool) int64
 	// States returns the log for the reader of the records.
 	States() *statelog.Log
 	// LastRewind returns a value that changes whenever readers see a deletion or a truncation.
@@ -144,6 +147,18 @@ func (l *storeLog) CheckReplicas() error { return l.parts.ReplicasRefusal() }
 func (l *storeLog) HasRecords() bool {
 	_, exists := l.parts.Queues.Find(work.JournalTopic, work.OffsetQueue)
 	return exists
+}
+
+// LostCommits has the highest result for a node that runs: each commit can still be lost, and another program may
+// close the store before the next start. It is 0 without topics, whose limits alone need it.
+func (l *storeLog) LostCommits(isClosing bool) int64 {
+	switch {
+	case !l.parts.Queues.HasTopicRecords():
+		return 0
+	case isClosing:
+		return l.parts.Retention.LostCommits()
+	}
+	return math.MaxInt64
 }
 
 func (l *storeLog) States() *statelog.Log { return l.parts.States }

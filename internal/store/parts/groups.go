@@ -19,6 +19,8 @@ type Groups interface {
 	Reading(topic, group string, queue int32, offset int64)
 	// Read is called before a reader that names no group gets the messages between two offsets of a queue.
 	Read(read *generation.Generation, from, to int64)
+	// HasOffsetUpTo reports whether a group has an offset in a queue, which is not above another one.
+	HasOffsetUpTo(topic, group string, queue int32, offset int64) bool
 	// Commit carries out a commit of warmlog.Store.Put.
 	Commit(ctx context.Context, c Commit, batch Batch) error
 	// RecordAll appends the changes of the offsets that the log of a term lacks, or else saves them in another way.

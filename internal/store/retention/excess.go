@@ -51,5 +51,6 @@ func (r *run) findExcess(ctx context.Context, q view.Queue) (removal, bool, erro
 	if !ok && err == nil {
 		m.fitsUpTo = end
 	}
+	one.isHidden = m.size.Messages > 0 && first <= end-m.size.Messages
 	return one, ok, err
 }

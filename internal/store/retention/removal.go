@@ -25,6 +25,7 @@ type removal struct {
 	from, to   int64                  // the queue begins at these offsets before and after the removal
 	generation *generation.Generation // of those offsets; may be nil
 	age        time.Duration          // that the messages exceed, or 0
+	isHidden   bool                   // trim.Counts hides the messages already
 }
 
 // removalBelow returns the removal that makes a queue begin at an offset of a generation. ok is false if no node shows
@@ -99,6 +100,9 @@ func (r *run) remove(ctx context.Context, found *removals, recheck recheckFunc) 
 	o := &r.options
 	if o.Health.RefusesForSpace() || o.Trimmer.HasFullSlave() {
 		delete(found.byOrigin, work.Partial) // they free nothing, and a later trim covers them
+	}
+	if err := r.keepRepeats(ctx, found); err != nil {
+		return err
 	}
 	all := slices.Concat(slices.Collect(maps.Values(found.byOrigin))...)
 	if len(all) == 0 {
