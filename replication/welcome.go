@@ -67,6 +67,7 @@ func (c *copier) start(ctx context.Context, w *welcome) error {
 		n.documents.enlist(ctx, c.docs)
 	}
 	n.parts.Retention.SetMastersKeepPoint(w.KeepPoint)
+	n.parts.Retention.NoteMaster()
 	if w.StartOver && ends.Written > ends.Min {
 		n.o.Logger.Warn("the other node no longer has any part of this log, which starts over",
 			"from", w.From, "had", ends.Written)
