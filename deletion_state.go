@@ -2,17 +2,22 @@ package warmlog
 
 import (
 	"context"
+	"errors"
+	"io/fs"
 	"math"
+	"os"
 	"slices"
 	"sync"
 
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/store/checkpoint"
 	"github.com/warmlog/warmlog/internal/store/statelog"
 	"github.com/warmlog/warmlog/internal/store/tombstone"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/progress"
 )
 
 // deletionState is the [statelog.State] of the deletions in a writable store, and the source of Events.Deleted.
@@ -77,6 +82,23 @@ func (s *Store) syncDeletions(to int64) error {
 		return nil
 	}
 	return s.appender.Commit(context.Background(), to)
+}
+
+// lacksItsNode is tombstone.Options.AreNeeded. It reports whether a node has left offsets, and is not open. That node
+// needs the tombstones, or its groups would continue a topic that was created again at the offsets of the deleted one.
+func (s *Store) lacksItsNode() bool {
+	if s.groups != nil {
+		return false
+	}
+	if _, err := os.Stat(s.paths.Carried(work.OffsetQueue)); err == nil {
+		return true
+	}
+	file, _, err := progress.LoadOffsets(s.paths.Offsets())
+	if err != nil {
+		return !errors.Is(err, fs.ErrNotExist)
+	}
+	source, _ := positions.Of(progress.NewConsumers(nil)).SourceOf(file)
+	return source != nil
 }
 
 // unapplied removes the tombstones from a list that are in effect.

@@ -9,6 +9,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"sync"
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
@@ -47,9 +48,8 @@ import (
 // files that it adds to the store get the owner of their directory. A writable store stays in its directory if the
 // process changes its working directory.
 //
-// After a kill, the last commits and changes of topics of a node can be only in its log. A Store without that node
-// cannot save them before it deletes their segment. So open such a directory with package node, or set
-// Options.ReadOnly or Options.PauseRetention.
+// In the directory of a node, a Store keeps the node's commits and changes of topics when it deletes their segments. It
+// does not apply the limits of those topics, so its Retention.MaxAge also deletes the topics with a longer age.
 func Open(dir string, o Options) (*Store, error) { return OpenContext(context.Background(), dir, o) }
 
 // OpenContext is [Open] with a context. If it ends, opening is abandoned.
@@ -228,6 +228,7 @@ func (s *Store) openParts(previous layout.Checkpoint) error {
 	var err error
 	s.tombstones, err = tombstone.Open(tombstone.Options{
 		Paths: s.paths, Reserve: s.reserve, Sync: s.syncDeletions, ReadOnly: o.ReadOnly,
+		AreNeeded: sync.OnceValue(s.lacksItsNode),
 	})
 	if err != nil {
 		return err
@@ -275,7 +276,7 @@ func (s *Store) openView() {
 	}
 	s.states = statelog.New(statelog.Options{
 		Records: &s.single, Dispatcher: s.dispatch, Logger: s.options.Logger, ReadOnly: s.readOnly,
-		Flush: s.Replica().Flush,
+		Flush: s.Replica().Flush, Paths: s.paths,
 	})
 	s.trims = trim.NewTable(trim.Options{
 		Paths: s.paths, Log: s.log, States: s.states, Dispatcher: s.dispatch, WhileOpen: s.whileOpen,

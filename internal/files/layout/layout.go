@@ -67,6 +67,7 @@ func (s Store) VoterDir() string          { return s.in("voter") }
 func (s Store) State() string           { return s.in("warmlog/state") }
 func (s Store) Owner() string           { return s.in("warmlog/owner") }
 func (s Store) QueueTable(n int) string { return s.in("warmlog/queues." + strconv.Itoa(n)) }
+func (s Store) Carried(id int32) string { return s.in(fmt.Sprint("warmlog/carried.", id)) }
 func (s Store) Deleted() string         { return s.in("warmlog/deleted") }
 func (s Store) Floors() string          { return s.in("warmlog/floors") }
 func (s Store) Sources() string         { return s.in("warmlog/sources") }

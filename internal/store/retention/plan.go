@@ -42,6 +42,11 @@ func (p plan) isForDisk(f *findings) bool { return p.forced && !f.isTooLarge() }
 // isTooLarge reports whether Limits.MaxBytes applies to the oldest segment.
 func (f *findings) isTooLarge() bool { return f.exceedsBytes && !f.spared.bytes }
 
+// needsSpace reports whether the oldest segment cannot wait for a save or a slave, whatever the reason of its plan is.
+func (f *findings) needsSpace() bool {
+	return f.isTooLarge() || f.diskExcess > 0 && f.noGain == nil || f.isShortOfSpace || f.lacksRoom
+}
+
 // whyUnused is the reason for deleting a segment that exceeds no limit.
 const whyUnused = "all its messages were trimmed or have expired, or their queues were deleted"
 

@@ -33,12 +33,30 @@ func (m *Manager) saveBeforeTrim(ctx context.Context, all []removal) error {
 	return m.options.Progress.BeforeTrim(ctx, queues)
 }
 
-// saveBeforeExpiry saves the snapshots of all states and the sources, outside of Host.WhileOpen. A failure keeps the
-// segment, unless a limit of size or disk forces it out, or its space is what a snapshot lacks.
-func (m *Manager) saveBeforeExpiry(ctx context.Context, p plan, e *Expired) error {
-	err := cmp.Or(m.options.States.Save(ctx), m.options.Queues.BeforeExpiry(ctx, e.end()))
-	if !p.forced && !fsutil.NoSpace(err) {
-		return err
+// saveBeforeExpiry saves the snapshots of all states and the sources, and carries the records forward that no snapshot
+// has. It is called outside of Host.WhileOpen. A failure keeps the segment, unless its space is needed. The caller then
+// calls the result after the deletion, within Host.WhileOpen.
+func (r *run) saveBeforeExpiry(ctx context.Context, f *findings) (finish func(), _ error) {
+	o, end := &r.options, f.oldest.end()
+	mustStay := func(err error) bool { return err != nil && !f.needsSpace() && !fsutil.NoSpace(err) }
+	unsaved := cmp.Or(o.States.Save(ctx), o.Queues.BeforeExpiry(ctx, end))
+	if mustStay(unsaved) {
+		return nil, unsaved
 	}
-	return ctx.Err()
+	write, uncarried := o.States.Carry(ctx, end, r.opened)
+	if uncarried == nil {
+		uncarried = o.Host.WhileOpen(write)
+	}
+	if mustStay(uncarried) {
+		return nil, uncarried
+	}
+	return func() {
+		if write != nil && fsutil.NoSpace(uncarried) {
+			uncarried = o.Reserve.Spend(write)
+		}
+		if err := cmp.Or(uncarried, unsaved); err != nil {
+			o.Logger.Warn("segment deleted before all state was saved; a crash can lose commits or changes of topics",
+				"file", f.oldest.File, "why", f.oldest.Why, "error", err)
+		}
+	}, ctx.Err()
 }

@@ -364,7 +364,8 @@ func (r *run) deleteSegment(ctx context.Context, f *findings, p plan) (*Expired,
 			return nil, err
 		}
 	}
-	if err := r.saveBeforeExpiry(ctx, p, &e); err != nil {
+	finishSave, err := r.saveBeforeExpiry(ctx, f)
+	if err != nil {
 		return nil, err
 	}
 	if o.Queues.Sources().IsKeptElsewhere(e.From, e.end()) {
@@ -378,7 +379,7 @@ func (r *run) deleteSegment(ctx context.Context, f *findings, p plan) (*Expired,
 		return nil, err
 	}
 	isCurrent := false
-	err := o.Host.WhileOpen(func() (err error) {
+	err = o.Host.WhileOpen(func() (err error) {
 		if mayRelyOnAges := r.agesApply && !p.forced; mayRelyOnAges {
 			r.doubtMu.Lock()
 			defer r.doubtMu.Unlock()
@@ -395,17 +396,25 @@ func (r *run) deleteSegment(ctx context.Context, f *findings, p plan) (*Expired,
 		if p.isForDisk(f) {
 			r.beginGain(e.File)
 		}
-		e.Bytes, err = r.expire(ctx, &e)
-		if err == nil && p.why == whyUnused {
-			r.noteUnused(span{e.From, e.end()})
+		if e.Bytes, err = r.expire(ctx, &e); err != nil {
+			return err
 		}
-		return err
+		finishSave()
+		r.noteDeletion(f, &e)
+		return nil
 	})
 	if err != nil || !isCurrent {
 		return nil, err
 	}
-	o.Logger.Info("segment deleted", "file", e.File, "why", e.Why)
 	return &e, nil
+}
+
+// noteDeletion records and logs that the oldest segment was deleted.
+func (r *run) noteDeletion(f *findings, e *Expired) {
+	if e.Why == whyUnused {
+		r.noteUnused(span{e.From, e.end()})
+	}
+	r.options.Logger.Info("segment deleted", "file", e.File, "why", e.Why)
 }
 
 // isCurrent reports whether findings still hold. The log may have been truncated since, or the limits changed.

@@ -9,8 +9,8 @@
 //   - Hidden records, above the high watermark, are not applied. A master that builds on them asks for them.
 //   - After a truncation or a start-over, the state is restored and the remaining records are applied again.
 //   - A corrupt record is skipped with a warning, and no snapshot claims it. After its repair, the state is restored.
-//   - Before retention deletes a segment, the log is synced and all snapshots are saved. That covers only the
-//     states that are open, so a tool that deletes segments of a node opens them, too: see offsets.Maintain.
+//   - Before retention deletes a segment, the log is synced and all snapshots are saved. The records of a state
+//     that is not open, or cannot be saved, move to a file: see [Log.Carry].
 //
 // Invariant: after [Reader.CatchUp], a state has all confirmed records that are intact, and none of a truncated log.
 //

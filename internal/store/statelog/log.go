@@ -9,12 +9,14 @@ import (
 	"sync/atomic"
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/record"
 )
 
 // Options configure a log.
 type Options struct {
+	Paths      layout.Store
 	Records    *record.Source
 	Dispatcher *dispatch.Dispatcher
 	// Flush waits until the log is on disk up to a physical offset.
@@ -107,6 +109,9 @@ func (l *Log) Repaired(from, to int64) {
 
 // StartedOver is called after the whole log was deleted.
 func (l *Log) StartedOver() {
+	for _, queue := range carriedQueues {
+		_ = layout.Remove(l.carriedFile(queue).Path) // the new log rarely continues its records
+	}
 	for _, r := range l.all() {
 		r.Rewind()
 	}

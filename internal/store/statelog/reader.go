@@ -26,6 +26,7 @@ type Reader struct {
 
 	at        atomic.Pointer[position] // nil while the state must be restored; stored with mu held
 	hasNotice atomic.Bool              // stored with noticeMu held
+	isSaved   atomic.Bool              // the last Save has succeeded
 
 	noticeMu sync.Mutex // locked after mu, and held without another lock
 	notice   notice
@@ -175,6 +176,9 @@ func (r *Reader) resumeLocked(ctx context.Context) (at position, err error) {
 	}
 	r.at.Store(nil) // readers wait for mu
 	r.newest, r.gaps, r.skippedEnd = Mark{End: r.state.Restore(ctx)}, nil, 0
+	if err := r.applyCarriedLocked(ctx); err != nil {
+		return at, err
+	}
 	if at.next, err = r.log.OffsetAt(ctx, r.queue, r.newest.End); isRepaired && repaired < at.next {
 		at.next, r.newest = repaired, Mark{}
 	}
@@ -311,7 +315,8 @@ func (r *Reader) Has(ctx context.Context, id RecordID) bool {
 }
 
 // Save applies the confirmed records, and saves the snapshot if the state needs that.
-func (r *Reader) Save(ctx context.Context) error {
+func (r *Reader) Save(ctx context.Context) (err error) {
+	defer func() { r.isSaved.Store(err == nil) }()
 	prepare := r.CatchUp
 	if state, ok := r.state.(Preparer); ok {
 		prepare = state.Prepare

@@ -161,6 +161,9 @@ func (t *Table) Expire(log Log) error {
 	if all := t.applied.Load(); all.isEmpty() || all.lowest >= logMin {
 		return nil
 	}
+	if areNeeded := t.options.AreNeeded; areNeeded != nil && areNeeded() {
+		return nil
+	}
 	// Retention removes a segment from the log before it deletes the file. No crash may bring that file back.
 	dir := t.options.Paths.CommitLog()
 	if _, err := os.Lstat(filepath.Join(dir, layout.FileName(logMin-log.SegmentSize()))); err == nil {

@@ -23,6 +23,8 @@ type Options struct {
 	Reserve *reserve.Reserve
 	// Sync waits until the log is on disk up to a physical offset. It may be nil.
 	Sync func(to int64) error
+	// AreNeeded reports whether tombstones must outlast their records. It may be nil.
+	AreNeeded func() bool
 	// ReadOnly is set if another process may write the store. The caller then writes no file.
 	ReadOnly bool
 }

@@ -130,7 +130,9 @@ func (p *Parts) records() *record.Source {
 // States returns a new log of states. No record is repaired.
 func (p *Parts) States() *statelog.Log {
 	flush := func(ctx context.Context, to int64) error { return p.Appender.Commit(ctx, to) }
-	return statelog.New(statelog.Options{Records: p.records(), Dispatcher: p.Dispatcher, Logger: Logger, Flush: flush})
+	return statelog.New(statelog.Options{
+		Paths: p.Paths, Records: p.records(), Dispatcher: p.Dispatcher, Logger: Logger, Flush: flush,
+	})
 }
 
 // View returns the view of readers, and its table of trims. No record is repaired.
