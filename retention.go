@@ -341,12 +341,16 @@ func (h retentionHost) MayRoll() bool {
 // maxKeepPointSearch is the number of records at the end of the journal in which its keep point is searched.
 const maxKeepPointSearch = 64
 
-// JournalKeepPoint returns the keep point in the newest valid record of [JournalTopic], or math.MaxInt64 if there is
-// none. A corrupt record after it may have lowered the keep point to its own place, so that place counts as well.
-func (h retentionHost) JournalKeepPoint(ctx context.Context) (keepPoint int64, exists bool, err error) {
+// JournalKeepPoint returns the keep point in the newest valid record of [JournalTopic] below a physical offset, or
+// math.MaxInt64 if there is none. A corrupt record after it may have lowered the keep point to its own place, so that
+// place counts as well.
+func (h retentionHost) JournalKeepPoint(ctx context.Context, logEnd int64) (keepPoint int64, exists bool, err error) {
 	low, end, err := h.s.QueueBounds(ctx, JournalTopic, 0)
 	if errors.Is(err, ErrUnknownQueue) {
 		return 0, false, nil
+	}
+	if err == nil && logEnd != math.MaxInt64 {
+		end, err = h.s.states.OffsetAt(ctx, 0, logEnd)
 	}
 	if err != nil {
 		return 0, false, err
@@ -355,6 +359,8 @@ func (h retentionHost) JournalKeepPoint(ctx context.Context) (keepPoint int64, e
 	lastValid := h.s.log.Min()
 	for v, err := range h.s.Messages(ctx, JournalTopic, 0, max(low, end-maxKeepPointSearch)) {
 		switch {
+		case err == nil && v.PhysicalOffset() >= logEnd:
+			return keepPoint, true, nil
 		case err == nil && work.IsJournalRecord(v):
 			keepPoint = int64(binary.BigEndian.Uint64(v.Body()))
 			lastValid = v.PhysicalOffset()

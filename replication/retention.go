@@ -48,13 +48,21 @@ func (m *master) latestSlaveBegin() (begin int64) {
 	return begin
 }
 
-// slowestExpectedSlave is slowestSlave with the expected slaves that are not connected.
+// slowestExpectedSlave is slowestKnownSlave until replication ends. The store can be used further after that.
+func (n *Node) slowestExpectedSlave() int64 {
+	if n.ctx.Err() != nil {
+		return math.MaxInt64
+	}
+	return n.slowestKnownSlave()
+}
+
+// slowestKnownSlave is slowestSlave with the expected slaves that are not connected.
 //
 // Each node answers, because each may be the master when such a slave returns. A slave knows the answer from its
 // master. A node that follows none may be a master that restarts, or is about to be elected. Its log does not grow.
-func (n *Node) slowestExpectedSlave() int64 {
+func (n *Node) slowestKnownSlave() int64 {
 	isUnreplicated := n.o.Listen == "" && n.o.Master == nil && n.o.Lease == nil // no slave can return to it
-	if n.ctx.Err() != nil || isUnreplicated {
+	if isUnreplicated {
 		return math.MaxInt64
 	}
 	if link := n.following.Load(); link.placed.Load() && !link.gone.Load() && !n.leading.Load() {
@@ -139,21 +147,39 @@ func (m *master) forgetDepartures() {
 	clear(m.departures)
 }
 
+// slowestLaggard returns the lowest end of a connected slave's log below a physical offset, or math.MaxInt64. The slave
+// that is told the result does not count.
+func (m *master) slowestLaggard(told *peer, below int64) int64 {
+	lowest := int64(math.MaxInt64)
+	for _, p := range *m.joined.Load() {
+		if end := p.holds(false); p != told && end >= 0 && end < below {
+			lowest = min(lowest, end)
+		}
+	}
+	return lowest
+}
+
 // awaitedInterval is the time after which a slave learns that its master no longer awaits another one.
 const awaitedInterval = time.Second
 
-// announceAwaited sends each new result of slowestAbsentSlave to a slave, until ctx ends. The offset is the second
-// field of a frame of kind kindWait. Releases up to 0.5 ignore such a frame.
+// announceAwaited sends each new result of slowestAbsentSlave to a slave, until ctx ends. A connected slave counts,
+// too, while it is an interval behind: it may hang, and still be promoted. The offset is the second field of a frame
+// of kind kindWait. Releases up to 0.5 ignore such a frame.
 func (s *server) announceAwaited(ctx context.Context, inWelcome *int64) {
 	sent := int64(math.MaxInt64)
 	if inWelcome != nil {
 		sent = *inWelcome
 	}
+	lagging, due, dueAt := int64(math.MaxInt64), s.n.log.Ends().Visible, clock()+int64(awaitedInterval)
 	for ctx.Err() == nil {
+		if clock() >= dueAt {
+			lagging = s.n.master.slowestLaggard(s.peer, due)
+			due, dueAt = s.n.log.Ends().Visible, clock()+int64(awaitedInterval)
+		}
 		awaited := sent
 		wait, cancel := context.WithTimeout(ctx, awaitedInterval)
 		_ = s.n.master.departed.Wait(wait, func() bool { // no event marks the other changes
-			awaited = s.n.slowestAbsentSlave(s.peer)
+			awaited = min(s.n.slowestAbsentSlave(s.peer), lagging)
 			return awaited != sent
 		})
 		cancel()

@@ -3,6 +3,7 @@ package retention
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 	"sort"
 	"time"
@@ -169,7 +170,7 @@ func (r *run) firstNeeded(ctx context.Context) int64 {
 	var j journal
 	var err error
 	// Unlike readKeepPoint this ignores the keep point of a master, because this log may lack the copies above it.
-	if j.keepPoint, j.exists, err = o.Host.JournalKeepPoint(ctx); err != nil {
+	if j.keepPoint, j.exists, err = o.Host.JournalKeepPoint(ctx, math.MaxInt64); err != nil {
 		return 0
 	}
 	if o.Host.IsMaster() && o.Work != nil {

@@ -53,7 +53,7 @@ func (r *run) firstUnread(ctx context.Context, all []*commitlog.Segment) int {
 	readers, groupsKnown, err := r.listReaders(ctx, func(string) bool { return true })
 	var j journal
 	if err == nil && !groupsKnown {
-		j.keepPoint, j.exists, err = r.options.Host.JournalKeepPoint(ctx)
+		j.keepPoint, j.exists, err = r.options.Host.JournalKeepPoint(ctx, math.MaxInt64)
 	}
 	if err != nil || j.mayHaveGroups() {
 		return 0

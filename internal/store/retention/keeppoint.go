@@ -1,6 +1,9 @@
 package retention
 
-import "context"
+import (
+	"context"
+	"math"
+)
 
 // Only a master raises the keep point of the journal, by records that a full slave cannot store. Two things keep such a
 // slave from waiting for ever: the master raises the keep point as the log grows, and it tells the slave its keep
@@ -63,7 +66,7 @@ func (m *Manager) SetMastersKeepPoint(keepPoint int64) { m.mastersKeepPoint.Stor
 // readKeepPoint sets the keep point of a journal, and whether it exists.
 func (m *Manager) readKeepPoint(ctx context.Context, j *journal) (err error) {
 	o := &m.options
-	j.keepPoint, j.exists, err = o.Host.JournalKeepPoint(ctx)
+	j.keepPoint, j.exists, err = o.Host.JournalKeepPoint(ctx, math.MaxInt64)
 	switch {
 	case err != nil:
 	case !o.Host.IsMaster():

@@ -23,6 +23,7 @@ const (
 	keepSpared
 	keepUndispatched
 	keepForJournal
+	keepForSlaves
 	keepForUnknownGroups
 	deleteSegment
 )
@@ -112,6 +113,8 @@ func (f *findings) checkHolders(forced bool) step {
 		return inspectJournal
 	case f.journal.keeps(end):
 		return keepForJournal
+	case f.journal.isUncopied && !f.needsSpace():
+		return keepForSlaves
 	case forced && f.limits.KeepUnread && f.journal.mayHaveGroups() && !f.groupsKnown:
 		return keepForUnknownGroups
 	}

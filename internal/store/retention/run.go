@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
@@ -45,6 +46,8 @@ type run struct {
 	hasWorkQueues bool
 	// lacksRoom is set if a message has found no space since the last run, or any record in a slave.
 	lacksRoom bool
+	// copyDeadline ends the wait for connected slaves: see maxCopyWait. It is zero before the first one.
+	copyDeadline time.Time
 	// kept are the findings on the segment that has stayed, or nil.
 	kept *findings
 	// queuesErr is the last failure to read or trim a queue. It does not keep the other limits from applying.
@@ -70,6 +73,7 @@ func (m *Manager) Run(ctx context.Context) ([]Expired, error) {
 		return nil, err
 	}
 	defer r.saveTimeline()
+	r.findStraggler() // its hour also runs while no segment waits
 	r.queuesErr = r.trimQueues(ctx)
 	r.isShortOfSpace = errors.Is(r.queuesErr, commitlog.ErrNoSpace) || r.options.Health.RefusesForSpace()
 	r.lacksRoom = m.hasRefused.Swap(false) || !m.options.Host.IsMaster() && m.options.Health.LacksSpace()
@@ -346,6 +350,8 @@ func (f *findings) whyKept(reason step) (health.Name, error) {
 		return health.KeptUnread, errSpared
 	case keepForUnknownGroups:
 		return health.KeptJournal, errNoScheduler
+	case keepForSlaves:
+		return health.KeptJournal, errUncopied
 	case keepForJournal:
 		cause := cmp.Or(f.journal.compactErr, errNotCompacted)
 		return health.KeptJournal, fmt.Errorf("it has waiting messages or leases: %w", cause)
@@ -415,6 +421,10 @@ func (r *run) noteDeletion(f *findings, e *Expired) {
 		r.noteUnused(span{e.From, e.end()})
 	}
 	r.options.Logger.Info("segment deleted", "file", e.File, "why", e.Why)
+	if f.journal.isUncopied {
+		r.options.Logger.Warn("segment deleted before all slaves have the copies of its waiting work; "+
+			"promote only a slave that has caught up", "file", e.File, "why", e.Why)
+	}
 }
 
 // isCurrent reports whether findings still hold. The log may have been truncated since, or the limits changed.

@@ -40,7 +40,7 @@ func (h *host) IsMaster() bool    { return true }
 func (h *host) HasReplicas() bool { return h.hasSlaves }
 func (h *host) MayRoll() bool     { return true }
 
-func (h *host) JournalKeepPoint(context.Context) (int64, bool, error) {
+func (h *host) JournalKeepPoint(context.Context, int64) (int64, bool, error) {
 	return h.keepPoint, h.journal, nil
 }
 
