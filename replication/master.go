@@ -79,6 +79,7 @@ func (m *master) attach() {
 	m.n.log.SetReplicas(m.admit, held)
 	m.n.parts.Retention.SetSlowestSlave(m.n.slowestSlave)
 	m.n.parts.Retention.SetSlowestExpectedSlave(m.n.slowestExpectedSlave)
+	m.n.parts.Retention.SetSlowestKnownSlave(m.n.slowestKnownSlave)
 	m.n.parts.Retention.SetLatestSlaveBegin(m.latestSlaveBegin)
 }
 
