@@ -39,7 +39,8 @@ const (
 	KeptUnread = "kept-unread"
 
 	// KeptJournal: a segment exceeds a limit, but stays because it has waiting messages or the state of work queues.
-	// The master must first copy those to the end of the log, into the internal topic [JournalTopic].
+	// The master must first copy those to the end of the log, into the internal topic [JournalTopic]. The segment then
+	// waits for the slaves that lack the copies, and for an absent one at most an hour.
 	// Remedy: Free space for the copies. At a slave, check the master. The scheduler makes the copies, so a program
 	// that has used timers or work queues must still call "schedule.Open".
 	KeptJournal = "kept-journal"
