@@ -1,0 +1,189 @@
+//go:build linux
+
+package sim_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/node"
+	"github.com/warmlog/warmlog/tests/sim/internal/simrt"
+)
+
+// These drills check that nothing is deleted before its replacement is safe. They use topics of their own, which the
+// other rules do not know, and delete them afterwards.
+
+const (
+	drillTopic  = "drill"
+	drillFiller = "drill-filler"
+)
+
+// newDrillGroup returns an unused name. A group of an earlier drill would have to follow the deletion of its topic.
+func newDrillGroup() string { return fmt.Sprint("drill-", time.Now().UnixMilli()) }
+
+func init() {
+	hasPlainLogs := func(r *run) bool { return !r.limits.isSet && !r.hasArchive() }
+	fillsSegments := func(r *run) bool { return hasPlainLogs(r) && r.segment < largeSegment }
+	showsUncopied := func(r *run) bool { return fillsSegments(r) && !r.hasLease() && r.acks == 0 }
+	drills = append(drills,
+		drill{"lost-commits", drillLostCommits, hasPlainLogs},
+		drill{"lost-commits", drillLostCommits, hasPlainLogs},
+		drill{"without-node", drillWithoutNode, fillsSegments},
+		drill{"uncopied-work", drillUncopiedWork, showsUncopied},
+		drill{"uncopied-work", drillUncopiedWork, showsUncopied},
+	)
+}
+
+// must ends the run if a step of a drill has failed in a healthy group.
+func (r *run) must(errs ...error) {
+	if err := errors.Join(errs...); err != nil {
+		r.abort("available", "a step of the drill has failed: %v", err)
+	}
+}
+
+// appendDrill appends a batch of small messages to drillTopic.
+func appendDrill(ctx context.Context, s *warmlog.Store, count int) error {
+	batch := make([]*message.Message, count)
+	for i := range batch {
+		batch[i] = &message.Message{Topic: drillTopic, Body: []byte("drill")}
+	}
+	_, err := s.Put(ctx, warmlog.PutOptions{}, batch...)
+	return err
+}
+
+// fillSegments appends about so many segments to drillFiller.
+func (r *run) fillSegments(s *warmlog.Store, count int) {
+	for range 4 * count {
+		_, err := s.Append(r.ctx, &message.Message{Topic: drillFiller, Body: make([]byte, r.segment/4-200)})
+		r.must(err)
+	}
+}
+
+func (r *run) deleteDrillTopics() {
+	r.must(r.atMaster(func(ctx context.Context, p *process) error {
+		return errors.Join(p.DeleteTopic(ctx, drillTopic), p.DeleteTopic(ctx, drillFiller))
+	}))
+	r.awaitCopies()
+	r.await(r.running, goal{name: "syncs", check: hasSynced})
+}
+
+// drillLostCommits kills the master just after a group has consumed a topic with a limit. The group may repeat
+// messages, but it has lost none.
+func drillLostCommits(r *run, master, slave *machine) {
+	p, limit := master.serving, pick(r.plan, node.Topic{MaxMessages: 10}, node.Topic{MaxBytes: 1000})
+	raises, promotes := r.plan.IntN(3) == 0, r.plan.IntN(2) == 0
+	group := newDrillGroup()
+	limit.Name = drillTopic
+	r.must(p.CreateTopic(r.ctx, limit), appendDrill(r.ctx, p.Store(), 4))
+	r.must(p.Commit(drillTopic, group, 0, 4), p.FlushOffsets(r.ctx))
+	r.awaitCopies()
+	r.must(appendDrill(r.ctx, p.Store(), 16), p.Commit(drillTopic, group, 0, 20))
+	if raises {
+		r.must(p.ChangeTopic(r.ctx, drillTopic, func(t *node.Topic) error { t.MaxMessages *= 2; return nil }))
+	}
+	time.Sleep(20 * time.Millisecond) // the slaves copy the log sooner than the offsets
+	r.round.hasLostMaster = true
+	if !r.hasLease() && r.acks == 0 {
+		r.weaken(r.round.began, "the master waits for no slave")
+	}
+	master.kill()
+	if promotes && !r.hasLease() {
+		_ = slave.promote() // else the master returns
+	}
+	r.repair()
+	time.Sleep(3 * time.Second) // for a check of retention
+	r.must(r.atMaster(func(ctx context.Context, p *process) error {
+		if !p.isCurrentMaster() {
+			return warmlog.ErrRole
+		}
+		var b getmessage.Batch
+		defer b.Release()
+		result, err := p.Pull(ctx, node.PullRequest{Topic: drillTopic, Group: group, Offset: node.Committed}, &b)
+		if result.Lost > 0 {
+			r.abort("false-loss", "%s reports the loss of %d messages that the group has consumed", p.name, result.Lost)
+		}
+		return err
+	}))
+	r.deleteDrillTopics()
+}
+
+// drillWithoutNode gives the files of a killed master to a plain store with a small log. In a group the other nodes
+// would make up for what that store loses, so a node alone then opens them.
+func drillWithoutNode(r *run, master, _ *machine) {
+	p, dir, group := master.serving, filepath.Join(os.TempDir(), "without-node"), newDrillGroup()
+	r.must(p.CreateTopic(r.ctx, node.Topic{Name: drillTopic}), appendDrill(r.ctx, p.Store(), 10))
+	r.must(p.Commit(drillTopic, group, 0, 7), p.FlushOffsets(r.ctx))
+	simrt.Atomically(func() { check(os.CopyFS(dir, os.DirFS(master.dir))) })
+	defer os.RemoveAll(dir)
+	r.deleteDrillTopics()
+	check(os.Remove(layout.Store(dir).Replication()))
+
+	o, want := master.storeOptions(), int64(7)
+	o.Logger, o.Retention.MaxBytes = p.logger(), r.segment
+	s, err := warmlog.Open(dir, o)
+	r.must(err)
+	if r.plan.IntN(2) == 0 {
+		r.must(s.DeleteTopic(r.ctx, drillTopic))
+		want = 0
+	}
+	r.fillSegments(s, 3)
+	r.must(appendDrill(r.ctx, s, 10))
+	_, err = s.Retain(r.ctx)
+	r.must(err, s.Close())
+
+	alone, err := node.Open(r.ctx, dir, node.Options{Store: master.storeOptions(), Logger: p.logger()})
+	r.must(err)
+	r.must(alone.Ready(r.ctx))
+	offset, _, err := alone.Offset(r.ctx, drillTopic, group, 0)
+	if r.must(err, alone.Close()); offset != want {
+		r.abort("keeps-state", "after a store without its node, the group is at %d instead of %d", offset, want)
+	}
+}
+
+// drillUncopiedWork lets the segment of a timer expire while a slave is down. Each other node must keep it, because
+// that slave may be promoted without the copy. MaxBytes must delete it all the same.
+func drillUncopiedWork(r *run, master, slave *machine) {
+	const age = window + 5*time.Second
+	time.Sleep(r.deadAfter) // the master tells the slaves of each other
+	r.pauseClients()
+	r.await(r.onlyLeader, r.goals...)
+	r.await(r.onlyLeader, goal{name: "trims", check: r.trimQueues})
+	p := master.serving
+	id, timer, err := p.scheduler.Append(r.ctx, &message.Message{Topic: drillTopic}, p.Store().Now().Add(time.Hour))
+	r.must(err)
+	r.awaitCopies()
+	slave.stop()
+	limit := func(p *process, maxAge time.Duration, maxBytes int64) (begin int64) {
+		limits := p.Store().Retention()
+		limits.MaxAge, limits.MaxBytes = maxAge, maxBytes
+		r.must(p.Store().SetRetention(limits))
+		_, _ = p.Store().Retain(p.ctx) // the goals report a failure
+		return p.Store().Stats().Min
+	}
+	r.fillSegments(p.Store(), 1)
+	time.Sleep(age + time.Second)
+	for _, p := range append(r.onlyLeader(), r.running()...) {
+		if begin := limit(p, age, 0); begin > timer.PhysicalOffset {
+			r.abort("keeps-work", "%s has deleted a timer whose copy %s lacks", p.name, slave.name)
+		}
+	}
+	r.fillSegments(p.Store(), 4)
+	if begin := limit(p, age, r.segment); begin <= timer.PhysicalOffset && !r.hasWrongClocks() {
+		r.abort("frees", "%s exceeds MaxBytes for %s: %v", p.name, slave.name, p.Store().Stats().Conditions)
+	}
+	for _, p := range r.running() {
+		limit(p, 0, 0)
+	}
+	slave.start()
+	r.repair()
+	r.must(p.scheduler.Cancel(r.ctx, id))
+	r.deleteDrillTopics()
+}
