@@ -31,7 +31,8 @@ import (
 // A node saves the offsets of its groups before it removes messages, so you need not flush them. Otherwise a crash
 // could set a group back to messages that are gone, and the group would report them as lost although it has consumed
 // them. While the offsets cannot be saved, no segment expires by age. The false report remains possible if the disk is
-// too full for the offsets, or if MaxBytes or DeleteAbove delete the segment, because these limits do not wait.
+// too full for the offsets, or if MaxBytes or DeleteAbove delete the segment, because these limits do not wait. They do
+// not wait for slaves either: see docs/retention.md#what-a-deletion-waits-for.
 //
 // The three limits of disk use need a file system that reports its size. They do not apply on one that reports none or
 // more than 1 EiB, such as a tmpfs without a limit and some FUSE file systems. A write that finds no space still fails

@@ -38,9 +38,11 @@ type Topic struct {
 	// MaxMessages is the number of the newest messages that a queue keeps. 0: no limit. Each reader at a node sees the
 	// limit at once. Other programs that read the directory see it after the next check of retention.
 	//
-	// The limit does not wait for offsets to be saved. So after a crash, a group can be told of lost messages that it
-	// has consumed. When ChangeTopic raises the limit, messages that are appended during the call may count for the new
-	// one only, and no event reports the unread ones that the former limit has removed since the last check.
+	// The limit does not wait for offsets to be saved. So after a crash or a change of the master, a group continues at
+	// its saved offset even if the limit has passed that: see docs/retention.md#limits-after-a-crash.
+	//
+	// When ChangeTopic raises the limit, messages that are appended during the call may count for the new one only, and
+	// no event reports the unread ones that the former limit has removed since the last check.
 	MaxMessages int64 `json:"maxMessages,omitempty"`
 	// MaxBytes limits the size of a queue's records, each of which is about 100 bytes larger than its body. 0: no
 	// limit. Each check of retention removes the excess, but keeps the newest message. Messages that only an archive or

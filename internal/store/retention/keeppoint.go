@@ -9,9 +9,9 @@ import (
 // slave from waiting for ever: the master raises the keep point as the log grows, and it tells the slave its keep
 // point.
 //
-// The log of a slave can also begin above the keep point. It has then deleted waiting work whose copies were removed
-// with an abandoned epoch, and would lose that work as the next master. So the master raises the keep point to the
-// beginning of each slave's log, which gives the slave new copies.
+// The log of a slave can also begin above the keep point. It could not wait for the others (see copies.go), and has
+// deleted waiting work whose copies were then removed with an abandoned epoch. It would lose that work as the next
+// master. So the master raises the keep point to the beginning of each slave's log, which gives the slave new copies.
 
 // SetLatestSlaveBegin sets the function that [Manager.LatestSlaveBegin] calls.
 func (m *Manager) SetLatestSlaveBegin(begin func() int64) { m.latestSlaveBegin.Store(&begin) }

@@ -15,7 +15,8 @@
 //
 // A new way to remove messages belongs in this package, so that all readers apply it alike, and needs a state in
 // tests/readers, which compares them. For the same reason, no package above the store gets a raw queue. A caller whose
-// result outlasts a crash, such as a trim, must use [Queues.Recorded].
+// result outlasts a crash, such as a trim, must use [Queues.Recorded]. So does the pull of a group that has lost
+// commits in a crash.
 //
 // Invariant: no caller gets the bounds of a queue without its trim point. The package has no state and no lock.
 package view
