@@ -44,6 +44,7 @@ func (*fakeLog) LastRewind() *rewinds.Rewind      { return nil }
 func (*fakeLog) Term() int64                      { return 1 }
 func (*fakeLog) MayWrite() bool                   { return false }
 func (*fakeLog) HasRecords() bool                 { return false }
+func (*fakeLog) LostCommits(bool) int64           { return 0 }
 func (*fakeLog) Spend(write func() error) error   { return write() }
 
 func (*fakeLog) Generation(_ string, _ int32, known int64) int64 { return known }
