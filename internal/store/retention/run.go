@@ -406,20 +406,21 @@ func (r *run) deleteSegment(ctx context.Context, f *findings, p plan) (*Expired,
 			return err
 		}
 		finishSave()
-		r.noteDeletion(f, &e)
+		if p.why == whyUnused {
+			r.noteUnused(span{e.From, e.end()})
+		}
 		return nil
 	})
 	if err != nil || !isCurrent {
 		return nil, err
 	}
+	r.logDeletion(f)
 	return &e, nil
 }
 
-// noteDeletion records and logs that the oldest segment was deleted.
-func (r *run) noteDeletion(f *findings, e *Expired) {
-	if e.Why == whyUnused {
-		r.noteUnused(span{e.From, e.end()})
-	}
+// logDeletion logs that the oldest segment was deleted.
+func (r *run) logDeletion(f *findings) {
+	e := &f.oldest
 	r.options.Logger.Info("segment deleted", "file", e.File, "why", e.Why)
 	if f.journal.isUncopied {
 		r.options.Logger.Warn("segment deleted before all slaves have the copies of its waiting work; "+
