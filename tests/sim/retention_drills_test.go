@@ -78,8 +78,9 @@ func (r *run) deleteDrillTopics() {
 // drillLostCommits kills the master just after a group has consumed a topic with a limit. The group may repeat
 // messages, but it has lost none.
 func drillLostCommits(r *run, master, slave *machine) {
-	p, limit := master.serving, pick(r.plan, node.Topic{MaxMessages: 10}, node.Topic{MaxBytes: 1000})
-	raises, promotes := r.plan.IntN(3) == 0, r.plan.IntN(2) == 0
+	capped := node.Topic{MaxMessages: 10}
+	p, limit := master.serving, pick(r.plan, capped, capped, node.Topic{MaxBytes: 1000})
+	raises, promotes := r.plan.IntN(2) == 0, r.plan.IntN(2) == 0
 	group := newDrillGroup()
 	limit.Name = drillTopic
 	r.must(p.CreateTopic(r.ctx, limit), appendDrill(r.ctx, p.Store(), 4))
