@@ -18,8 +18,8 @@ const timerDelay = 70 * time.Minute
 
 var oneMinute = warmlog.Retention{MaxAge: time.Minute}
 
-// withTimer gives a master a timer that is due after timerDelay, in a segment that is two minutes old and that some slaves
-// have.
+// withTimer gives a master a timer that is due after timerDelay, in a segment that is two minutes old and that some
+// slaves have.
 func (m *member) withTimer(slaves ...*member) *schedule.Scheduler {
 	m.t.Helper()
 	scheduler, _ := m.openWorkers()
