@@ -174,8 +174,12 @@ func TestOtherLimitsOfATopicWaitBrieflyForAGroupThatRepeats(t *testing.T) {
 func TestRaisedLimitSavesTheOffsetsBeforeItsTrim(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		m := openUnsaved(t, capped)
-		m.changeTopic(topic, func(t *node.Topic) { t.MaxMessages = 0 })
-		m.hasDurableOffset(20)
+		m.changeTopic(topic, func(t *node.Topic) { // the change has saved the earlier commits
+			t.MaxMessages = 0
+			m.put(0, "new", 20)
+			m.commit(40)
+		})
+		m.hasDurableOffset(40)
 	})
 }
 

@@ -86,9 +86,16 @@ func drillLostCommits(r *run, master, slave *machine) {
 	r.must(p.CreateTopic(r.ctx, limit), appendDrill(r.ctx, p.Store(), 4))
 	r.must(p.Commit(drillTopic, group, 0, 4), p.FlushOffsets(r.ctx))
 	r.awaitCopies()
-	r.must(appendDrill(r.ctx, p.Store(), 16), p.Commit(drillTopic, group, 0, 20))
-	if raises {
-		r.must(p.ChangeTopic(r.ctx, drillTopic, func(t *node.Topic) error { t.MaxMessages *= 2; return nil }))
+	consume := func() error {
+		return errors.Join(appendDrill(r.ctx, p.Store(), 16), p.Commit(drillTopic, group, 0, 20))
+	}
+	if raises { // a change begins by saving the offsets, so only later commits are at risk
+		r.must(p.ChangeTopic(r.ctx, drillTopic, func(t *node.Topic) error {
+			t.MaxMessages *= 2
+			return consume()
+		}))
+	} else {
+		r.must(consume())
 	}
 	time.Sleep(20 * time.Millisecond) // the slaves copy the log sooner than the offsets
 	r.round.hasLostMaster = true
