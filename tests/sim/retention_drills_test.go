@@ -87,7 +87,8 @@ func drillLostCommits(r *run, master, slave *machine) {
 	r.must(p.Commit(drillTopic, group, 0, 4), p.FlushOffsets(r.ctx))
 	r.awaitCopies()
 	consume := func() error {
-		return errors.Join(appendDrill(r.ctx, p.Store(), 16), p.Commit(drillTopic, group, 0, 20))
+		s := p.Store()
+		return errors.Join(appendDrill(r.ctx, s, 16), s.Dispatch(r.ctx), p.Commit(drillTopic, group, 0, 20))
 	}
 	if raises { // a change begins by saving the offsets, so only later commits are at risk
 		r.must(p.ChangeTopic(r.ctx, drillTopic, func(t *node.Topic) error {
