@@ -100,9 +100,7 @@ func drillLostCommits(r *run, master, slave *machine) {
 	}
 	time.Sleep(20 * time.Millisecond) // the slaves copy the log sooner than the offsets
 	r.round.hasLostMaster = true
-	if !r.hasLease() && r.acks == 0 {
-		r.weaken(r.round.began, "the master waits for no slave")
-	}
+	r.weakenWithoutAcks()
 	master.kill()
 	if promotes && !r.hasLease() {
 		_ = slave.promote() // else the master returns
