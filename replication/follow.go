@@ -50,6 +50,8 @@ func (n *Node) followMaster(ctx context.Context, named string) {
 	var logged causes
 	var redirect string
 	n.unfollowed.Store(nil)
+	supplies := &supplies{n: n}
+	defer supplies.stop()
 	for wait, turn := minRetry, 0; ctx.Err() == nil; {
 		addresses := n.masterAddresses(named)
 		address := cmp.Or(redirect, addresses[turn%len(addresses)])
@@ -60,8 +62,10 @@ func (n *Node) followMaster(ctx context.Context, named string) {
 			if named != "" && address != named {
 				l.peer.insteadOf.Store(last.master())
 			}
+			l.supplies = supplies
 			return n.attach(ctx, l)
 		})
+		supplies.afterConnection(err)
 		p := n.following.Load()
 		if ctx.Err() != nil {
 			p.end(context.Cause(ctx))
@@ -84,14 +88,8 @@ func (n *Node) followMaster(ctx context.Context, named string) {
 		if errors.Is(err, ErrWire) {
 			n.counters.broken.Add(1)
 		}
-		limit := maxRetry
 		// It has connected, and was refused for another reason than a change of roles.
-		if p != last && time.Since(began) < time.Second && refused.Report == nil && refused.Epoch == nil {
-			limit = refusedRetry
-		}
-		if n.isFull() {
-			limit = min(limit, fullRetry)
-		}
+		isRefused := p != last && time.Since(began) < time.Second && refused.Report == nil && refused.Epoch == nil
 		if n.log.Ends().Written > had || p != last && p.placed.Load() && time.Since(began) >= time.Second {
 			wait = minRetry
 		}
@@ -99,10 +97,21 @@ func (n *Node) followMaster(ctx context.Context, named string) {
 		if logged.isNew(err) {
 			n.o.Logger.Info("no connection to the master, retrying", "error", err)
 		}
-		wait = min(wait, limit)
+		wait = min(wait, n.retryLimit(isRefused, supplies.isPaused()))
 		sleep(ctx, wait/2+rand.N(wait))
 		wait *= 2
 	}
+}
+
+// retryLimit returns the longest time between two attempts to connect.
+func (n *Node) retryLimit(isRefused, isPaused bool) time.Duration {
+	switch {
+	case !isRefused:
+		return maxRetry
+	case isPaused || n.isFull():
+		return fullRetry
+	}
+	return refusedRetry
 }
 
 // seekInterval is the time between two requests of seekFormerMaster.

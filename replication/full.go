@@ -6,12 +6,17 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/repair"
 )
 
 // A full slave cannot store the records that would let its retention free the disk: they follow others that it has no
 // space for. So it gets what retention needs beside the log. It says in its hello that it is full. The welcome then has
 // the keep point of the master's journal, and the documents precede the first record. When that record finds no space,
 // the slave applies its limits, and tries again.
+//
+// If that frees nothing, the slave pauses its copy. It ends the connection, so that no append waits for it, and tries
+// again after fullRetry. Reads need no space, so it remains a holder of records: its connection for fetches stays open
+// (ticket.go), and at each attempt the master first asks it for the records that are corrupt in its own log.
 
 const (
 	// fullRetry limits the time between the attempts of a full slave to connect. An operator's deletion waits for one.
@@ -40,6 +45,17 @@ func (s *server) awaitDocuments(ctx context.Context, w *welcome) {
 	ctx, cancel := context.WithTimeout(ctx, maxDocumentsFirst)
 	defer cancel()
 	_ = s.n.documents.changed.Wait(ctx, func() bool { return !s.docs.isPending() }) // the log may fit nevertheless
+}
+
+// awaitRepairs waits until a full slave was asked for the corrupt records of this log. The first record may end its
+// connection.
+func (s *server) awaitRepairs(ctx context.Context) {
+	store := s.n.repairs.store
+	if isFull := s.them.Full || s.them.Paused; isFull && len(store.List().All()) > 0 {
+		ctx, cancel := context.WithTimeout(ctx, maxDocumentsFirst)
+		defer cancel()
+		_, _ = store.Await(ctx, repair.Anywhere) // its next attempt continues the work
+	}
 }
 
 // writeOrFree is write. On a full disk it applies the limits of retention, and continues if they have deleted a

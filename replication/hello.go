@@ -51,6 +51,9 @@ type hello struct {
 	Report    *core.Report  `json:"report,omitempty"` // without its epochs, which are above
 
 	Full bool `json:"full,omitempty"` // its store lacks space: see full.go
+	// Paused is set if its last connection has ended for lack of space, and it still supplies records: see full.go.
+	// Releases up to 0.6 do not send it, and ignore it.
+	Paused bool `json:"paused,omitempty"`
 	// Clears is set by nodes that can start over although they have deleted the place where the logs part. Releases up
 	// to 0.4 cannot.
 	Clears bool `json:"clears,omitempty"`

@@ -22,8 +22,9 @@ type link struct {
 	dead time.Duration  // how long the other node may be silent
 	work sync.WaitGroup // goroutines that end with the connection
 
-	secretForm int  // index of the form of the secret that a connecting node offers
-	isFull     bool // as the hello of a connecting slave has said
+	secretForm int       // index of the form of the secret that a connecting node offers
+	isFull     bool      // as the hello of a connecting slave has said
+	supplies   *supplies // of a slave that connects to follow; else nil
 
 	caller  string      // the name in the hello of an accepted connection
 	refused atomic.Bool // this node has sent a refusal

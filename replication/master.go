@@ -313,6 +313,9 @@ func (m *master) join(p *peer) error {
 		}
 		_ = old.close()
 	}
+	if old := m.peers[p.name]; old != nil {
+		p.takeTicketLocked(old)
+	}
 	delete(m.peers, p.host()) // see part
 	m.peers[p.name] = p
 	m.joined.Store(new(slices.Collect(maps.Values(m.peers))))

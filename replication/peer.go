@@ -20,6 +20,7 @@ type peer struct {
 	serves   string       // address on which a slave serves other nodes; empty: none
 	close    func() error // ends the connection
 	isFull   bool         // a slave has said in its hello that it lacks space
+	isPaused bool         // a slave has said in its hello that it has paused its copy
 	expects  int          // the number of slaves that the options of a slave ask for
 	since    int64        // clock time at which it began
 
@@ -40,9 +41,7 @@ type peer struct {
 	// insteadOf is the last connection with the known master, if this one only asks another node. It can be nil.
 	insteadOf atomic.Pointer[peer]
 
-	// Of a slave: see supply.go. Both can be nil.
-	ticket   atomic.Pointer[ticket]
-	supplier atomic.Pointer[supplier]
+	ticket atomic.Pointer[ticket] // of a slave; can be nil
 
 	masterName, state atomic.Value // strings
 }

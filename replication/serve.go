@@ -28,7 +28,8 @@ type server struct {
 	proven bool
 	same   atomic.Pointer[logRange] // of the welcome, until its bytes are compared
 	donor  *donor
-	flight flight // of the stream
+	flight flight          // of the stream
+	term   context.Context // ends with the role of the master; set only for a slave
 
 	version  int  // of the protocol
 	numbered bool // the other node has asked for the numbering; only receive uses it
@@ -75,6 +76,7 @@ func (n *Node) serveWarmlog(l *link) error {
 	}
 	p := newPeer(them.Name, l.conn.RemoteAddr().String(), Warmlog)
 	p.id, p.process, p.close, p.isFull, p.expects = them.ID, them.Process, l.conn.Close, them.Full, them.Acks
+	p.isPaused = them.Paused
 	if host, port, err := net.SplitHostPort(them.Address); err == nil {
 		p.serves = net.JoinHostPort(cmp.Or(host, p.host()), port)
 	}
@@ -164,6 +166,7 @@ func (s *server) serveSlave(ctx context.Context) (err error) {
 	if !s.them.KnowsArchives && s.n.parts.Archive.IsUsed() {
 		return s.n.refuse(s.link, errArchiveRelease)
 	}
+	s.term = ctx
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	s.docs.isWithSlave = true
@@ -172,6 +175,7 @@ func (s *server) serveSlave(ctx context.Context) (err error) {
 	if err := m.join(s.peer); err != nil {
 		return s.n.refuse(s.link, err)
 	}
+	defer m.releaseTicket(s.peer)
 	defer func() { m.part(s.peer, err) }()
 	return s.link.duplex(ctx, s.receive, func(ctx context.Context) error {
 		s.link.work.Go(func() { s.link.sendHeartbeats(ctx, s.heartbeat) })
@@ -267,7 +271,7 @@ func (s *server) place(ctx context.Context) (welcome, error) {
 		return w, err
 	}
 	w.Version, w.Promise = s.version, time.Duration(s.peer.promise.Load())
-	w.Ticket = s.issueTicket(ctx)
+	w.Ticket = s.issueTicket()
 	if s.them.Purpose != toFollow {
 		w.Report = &s.n.driver.view().report
 	} else if awaited := s.n.slowestAbsentSlave(s.peer); awaited != math.MaxInt64 {

@@ -23,6 +23,7 @@ func (s *server) heartbeat() []byte {
 func (s *server) stream(ctx context.Context, from int64) error {
 	if s.version >= repairVersion {
 		s.donor.start(ctx)
+		s.awaitRepairs(ctx)
 	}
 	f := s.newFeed(from)
 	log := s.n.log

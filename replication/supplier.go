@@ -2,7 +2,6 @@ package replication
 
 import (
 	"context"
-	"crypto/subtle"
 	"errors"
 	"fmt"
 	"sync"
@@ -13,42 +12,11 @@ import (
 // supplier returns the slave with a name as a source of records, or nil if it has no connection for fetches.
 func (n *Node) supplier(name string) remote.Supplier {
 	for _, p := range *n.master.joined.Load() {
-		if s := p.supplier.Load(); s != nil && p.name == name && !p.gone.Load() {
+		if s := p.supplier(); s != nil && p.name == name {
 			return s
 		}
 	}
 	return nil
-}
-
-// ticket admits the second connection of a slave: see supply.go.
-type ticket struct {
-	text string
-	ctx  context.Context // ends with the first connection
-}
-
-// issueTicket returns the ticket for the welcome of a slave. Only the store of a node fetches records.
-func (s *server) issueTicket(ctx context.Context) string {
-	if s.them.Purpose != toFollow || !s.n.parts.IsNode {
-		return ""
-	}
-	t := &ticket{randomID(), ctx}
-	s.peer.ticket.Store(t)
-	return t.text
-}
-
-// errTicket is the refusal of a connection for fetches.
-var errTicket = errors.New("it offers records, but does not follow this node")
-
-// follower returns the connected slave that has got the ticket in a hello.
-func (m *master) follower(h *hello) (*peer, error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if p := m.peers[h.Name]; p != nil && !p.gone.Load() {
-		if t := p.ticket.Load(); t != nil && subtle.ConstantTimeCompare([]byte(t.text), []byte(h.Ticket)) == 1 {
-			return p, nil
-		}
-	}
-	return nil, errTicket
 }
 
 // supplier is the master's end of a connection for fetches.
@@ -71,9 +39,9 @@ type supplied struct {
 	err    error
 }
 
-// serveSupplier offers a connection to [Node.Supplier], until it or the slave's first connection ends.
+// serveSupplier offers a connection to [Node.Supplier], until it or its ticket ends.
 func (n *Node) serveSupplier(l *link, them *hello) error {
-	p, err := n.master.follower(them)
+	t, err := n.master.ticketOf(them)
 	if err != nil { // no fault: the first connection has just ended
 		return l.sendJSON(kindRefuse, refusal{Reason: err.Error()})
 	}
@@ -87,12 +55,12 @@ func (n *Node) serveSupplier(l *link, them *hello) error {
 		slots: make(chan struct{}, reads), requests: make(chan read, reads), waiting: map[uint64]chan supplied{},
 	}
 	defer close(s.ended)
-	if old := p.supplier.Swap(s); old != nil {
+	if old := t.supplier.Swap(s); old != nil {
 		_ = old.link.conn.Close() // its goroutine returns
 	}
-	defer p.supplier.CompareAndSwap(s, nil)
+	defer t.supplier.CompareAndSwap(s, nil)
 	l.beatWithin(them.DeadAfter)
-	err = l.duplex(p.ticket.Load().ctx, s.receive, s.send)
+	err = l.duplex(t.ctx, s.receive, s.send)
 	if errors.Is(err, ErrWire) {
 		return err
 	}

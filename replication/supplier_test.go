@@ -27,7 +27,7 @@ func masterWithTicket(t *testing.T) (*Node, *link) {
 	n := startNode(t, openEmpty(t), Options{Listen: "127.0.0.1:0"})
 	waitfor.Call(t, "a ready master", n.Ready)
 	first, _, _ := join(t, n, hello{Name: "b"})
-	(*n.master.joined.Load())[0].ticket.Store(&ticket{"right", t.Context()})
+	(*n.master.joined.Load())[0].ticket.Store(&ticket{text: "right", ctx: t.Context(), end: func() {}})
 	return n, first
 }
 

@@ -2,17 +2,20 @@ package replication
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
 
+	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/remote"
 )
 
 // A slave supplies the records that its master fetches for readers: see package remote. They travel on a second
 // connection, so that they never queue in front of the log or an acknowledgement. The slave opens it like the first
-// one, with the same TLS and secret, and proves with the ticket in its welcome that it follows. Both connections end
-// together, so the slave's log is a part of the master's for as long as it supplies records.
+// one, with the same TLS and secret, and proves with the ticket in its welcome that it follows. The second connection
+// ends before the slave accepts another ticket, so its log is a part of the master's for as long as it supplies
+// records. It also ends with the first connection, unless that has ended because the slave is full: see full.go.
 //
 //	master                              slave
 //	                                ◀── hello with the purpose toSupply
@@ -73,6 +76,50 @@ type readHead struct {
 	Size    int64              `json:"size"` // of the records
 	Corrupt *remote.Corruption `json:"corrupt,omitempty"`
 	Error   string             `json:"error,omitempty"`
+}
+
+// supplies runs the second connection of a slave. Only the goroutine that follows the master uses it. A nil value
+// supplies nothing.
+type supplies struct {
+	n       *Node
+	ticket  string // empty while nothing runs
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+	paused  bool // the last connection with the master has ended for lack of space
+}
+
+func (s *supplies) isPaused() bool { return s != nil && s.paused }
+
+// beforeWelcome ends the supply unless the log goes on as it is, in the same term of the same master.
+func (s *supplies) beforeWelcome(w *welcome) {
+	if s != nil && (w.Ticket != s.ticket || w.StartOver) {
+		s.stop()
+	}
+}
+
+// start begins to supply the master at an address, unless that has gone on during a pause.
+func (s *supplies) start(address, ticket string) {
+	if s == nil || s.ticket != "" || ticket == "" || !s.n.parts.IsNode {
+		return
+	}
+	ctx, cancel := context.WithCancel(s.n.ctx)
+	s.ticket, s.cancel = ticket, cancel
+	s.running.Go(func() { s.n.supplyMaster(ctx, address, ticket) })
+}
+
+// afterConnection takes the error that has ended the first connection.
+func (s *supplies) afterConnection(err error) {
+	if s.paused = errors.Is(err, warmlog.ErrNoSpace); !s.paused {
+		s.stop()
+	}
+}
+
+func (s *supplies) stop() {
+	if s.ticket != "" {
+		s.cancel()
+		s.running.Wait()
+		s.ticket = ""
+	}
 }
 
 // supplyMaster answers the requests of the master at an address, until ctx ends.

@@ -37,7 +37,7 @@ func (n *Node) introduceWanting(l *link, why purpose, what want) (nonce []byte, 
 		h.Demand = n.demand()
 	}
 	if why == toFollow {
-		h.Tail, l.isFull = n.tail(ends), h.Full
+		h.Tail, h.Paused, l.isFull = n.tail(ends), l.supplies.isPaused(), h.Full
 	}
 	return nonce, l.sendJSON(kindHello, h)
 }
@@ -60,6 +60,7 @@ func (c *copier) start(ctx context.Context, w *welcome) error {
 	if ends.Failed != nil {
 		return ends.Failed
 	}
+	c.link.supplies.beforeWelcome(w)
 	if err := c.accept(ctx, w); err != nil {
 		return err
 	}
@@ -99,9 +100,7 @@ func (c *copier) start(ctx context.Context, w *welcome) error {
 			"name", w.Name, "address", c.link.peer.address, "from", w.From, "to", w.End)
 		c.link.peer.joined.Store(&joining{at: clock(), from: w.From, docs: c.docs, wasFull: c.link.isFull})
 		c.link.work.Go(func() { c.docs.run(ctx) })
-		if ticket := w.Ticket; ticket != "" && n.parts.IsNode {
-			c.link.work.Go(func() { n.supplyMaster(ctx, c.link.peer.name, ticket) })
-		}
+		c.link.supplies.start(c.link.peer.name, w.Ticket)
 		if w.Flush || c.syncsLater {
 			c.link.work.Go(func() { c.flush(ctx) })
 		}
