@@ -228,7 +228,9 @@ func (c *cursor) emitLog() {
 		c.emit(item, err)
 		return nil
 	}
-	err := s.records.Read(c.ctx, c.next, end, func(v *message.View, pos int64) error {
+	records := s.records
+	records.AwaitRepair = s.awaitAllNodes
+	err := records.Read(c.ctx, c.next, end, func(v *message.View, pos int64) error {
 		item := Item{View: *v, Position: c.saved, Next: pos + int64(v.Size())}
 		item.Position.advance(anchorOf(v), item.Next)
 		if !interrupted() {

@@ -8,7 +8,6 @@ import (
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/readahead"
-	"github.com/warmlog/warmlog/internal/store/trim"
 )
 
 const (
@@ -67,11 +66,7 @@ func (l *cachedLog) AwaitRepair(ctx context.Context, off int64) (again bool, err
 	return l.store.awaitRepair(ctx, off)
 }
 
-// AwaitsSource leaves out the system topics, whose readers hold up all waiting work of the store.
-func (l *cachedLog) AwaitsSource(topic string, off int64) bool {
-	s := l.store
-	return s.repairer != nil && !trim.IsSystemTopic(topic) && len(s.repairer.Unasked(off)) > 0
-}
+func (l *cachedLog) AwaitsSource(off int64) bool { return l.store.isAwaited(off) }
 
 // readAheadBudget returns Options.ReadAheadBytes or its default.
 func (s *Store) readAheadBudget() int64 {

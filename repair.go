@@ -7,7 +7,9 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/store/indexer"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
 	"github.com/warmlog/warmlog/internal/store/repair"
@@ -22,8 +24,8 @@ import (
 // knows of a corrupt record, all reads verify checksums, as they do with Request.Verify.
 //
 // A store with replication asks its connected master or slaves for the intact bytes, and moves the old ones to
-// quarantine. If no node has the record, readers skip it, and slaves and snapshots copy the corrupt bytes. But if an
-// absent source may have it, the consumers at the master wait for that node: see docs/history.md#sources.
+// quarantine. If no node has the record, readers skip it, and slaves and snapshots copy the corrupt bytes. In a node,
+// consumers and followers first wait for an absent node that may have it: see docs/backup.md#corruption.
 func (s *Store) Corruptions() []*message.CorruptionError {
 	var all []*message.CorruptionError
 	known := map[int64]bool{}
@@ -53,6 +55,23 @@ func (s *Store) awaitRepair(ctx context.Context, off int64) (again bool, err err
 		err = ErrClosed
 	}
 	return again && err == nil, err
+}
+
+// isAwaited reports whether a node that has not answered may still repair the record at a physical offset.
+func (s *Store) isAwaited(off int64) bool {
+	return s.repairer != nil && len(s.repairer.Unasked(off)) > 0
+}
+
+// awaitAllNodes is awaitRepair for a reader that never returns to a record. It also waits for absent nodes.
+func (s *Store) awaitAllNodes(ctx context.Context, off int64) (again bool, err error) {
+	again, err = s.awaitRepair(ctx, off)
+	for err == nil && !s.options.Strict && s.isAwaited(off) && !s.repairer.IsIntact(off) {
+		wake.Pause(ctx, remote.Patience)
+		if _, err = s.awaitRepair(ctx, off); err == nil {
+			err = ctx.Err()
+		}
+	}
+	return err == nil && (again || s.repairer != nil), err
 }
 
 // logLimited logs a line that can repeat for each corrupt record.

@@ -25,8 +25,8 @@ const (
 type repairableLog interface {
 	// AwaitRepair waits for the repair of the record at a physical offset, and reports whether to read it again.
 	AwaitRepair(ctx context.Context, off int64) (again bool, err error)
-	// AwaitsSource reports whether a node for which the group waits may still repair that record of a topic.
-	AwaitsSource(topic string, off int64) bool
+	// AwaitsSource reports whether a node for which the group waits may still repair that record.
+	AwaitsSource(off int64) bool
 }
 
 // errAwaitsSource ends a pull at a corrupt record that must not be skipped yet.
@@ -66,7 +66,9 @@ func (s *scan) corrupt(ctx context.Context, e consumequeue.Entry, off int64, reb
 		if err != nil {
 			return false, err
 		}
-		if s.repairs.awaitsSource = log.AwaitsSource(s.reader.Topic, e.Offset); again {
+		// A master that fetches the record from this slave asks the other nodes itself.
+		s.repairs.awaitsSource = !s.isRelayed && log.AwaitsSource(e.Offset)
+		if again {
 			s.mapping, s.b.cold.Cursor = nil, readahead.Cursor{} // a repair can replace the file
 			return s.retry(ctx, off)
 		}

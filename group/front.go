@@ -32,5 +32,5 @@ func (g *Group) untaken(ctx context.Context) (all []work.Position, err error) {
 		}
 		return nil
 	})
-	return all, err
+	return all, unlessPaused(err)
 }

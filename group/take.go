@@ -16,6 +16,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/record"
 	"github.com/warmlog/warmlog/internal/store/sources"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
@@ -275,6 +276,14 @@ func (g *Group) take(ctx context.Context, req Request, b *Batch) error {
 	}
 	b.Lost, b.Corrupt, b.DeadLetters = t.lost, t.corrupt, t.dead
 	b.IsAtLimit = wasAtLimit || t.pending >= g.o.MaxPending
+	return unlessPaused(err)
+}
+
+// unlessPaused drops the error of a journal that waits for the repair of a record. Workers get no messages meanwhile.
+func unlessPaused(err error) error {
+	if errors.Is(err, record.ErrAwaited) {
+		return nil
+	}
 	return err
 }
 

@@ -68,7 +68,7 @@ func (g *Group) Ready(ctx context.Context, req Request) (ready bool, err error) 
 		}
 		return err
 	})
-	return ready, err
+	return ready, unlessPaused(err)
 }
 
 // offer keeps the next caller of a line waiting until the group has taken messages from a queue.
@@ -168,7 +168,7 @@ func (s sleeper) sleep(ctx context.Context, requests []Request) (ready bool, err
 		}
 		return nil
 	})
-	if err != nil {
+	if unlessPaused(err) != nil {
 		return false, err
 	}
 	defer time.AfterFunc(time.Duration(due-now)*time.Millisecond, wake).Stop()

@@ -567,10 +567,6 @@ func TestReadersOfACorruptRecordWaitForAnAbsentSource(t *testing.T) {
 
 func TestCorruptRecordIsSkippedOnceNoSourceCanHaveIt(t *testing.T) {
 	bubble.Each(t, map[string]func(*testing.T) *member{
-		"no source": func(t *testing.T) *member {
-			master, _ := openCorrupt(t, keeping(8))
-			return master
-		},
 		"given up": func(t *testing.T) *member {
 			master, _ := openCorrupt(t)
 			_, err := master.GiveUpSource(t.Context(), "b")

@@ -78,8 +78,12 @@ func (c *copier) begin(ctx context.Context, w *welcome) error {
 // startCopy is start with the exchange of repairs.
 func (c *copier) startCopy(ctx context.Context, w *welcome) error {
 	err := c.start(ctx, w)
-	if err == nil && c.purpose == toFollow && c.version >= repairVersion {
+	switch {
+	case err != nil || c.purpose != toFollow:
+	case c.version >= repairVersion:
 		c.donor.start(ctx)
+	default:
+		c.n.repairs.addUnable(ctx, w.Name)
 	}
 	return err
 }

@@ -1,17 +1,18 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/warmlog/warmlog/internal/files/corrupt"
+	"github.com/warmlog/warmlog/internal/store/repair"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -49,11 +50,12 @@ type donor struct {
 	// corrected are the records of its last announcement, until they are compared.
 	corrected chan []corrupt.Range
 
-	ctx context.Context // ends with the connection; set before the donor is added to repairs
+	ctx     context.Context // ends with the connection; set before the donor is added to repairs
+	replica repair.Replica  // set with ctx
 	// disconnect tells the store that readers need not wait for this donor. It is set when the donor is added.
 	disconnect func()
 
-	mu     sync.Mutex             // held while this node asks
+	mu     lock                   // held while this node asks
 	asked  map[[2]int64]time.Time // when a range may be asked for again; guarded by mu
 	pruned time.Time              // when the due ranges were last removed from asked; guarded by mu
 }
@@ -62,20 +64,21 @@ func newDonor(n *Node, l *link) *donor {
 	return &donor{
 		repairs: n.repairs, link: l, requests: make(chan fetch, 1), answers: make(chan []byte, 1),
 		outgoing: make(chan fetch), announce: make(chan struct{}, 1), corrected: make(chan []corrupt.Range, 1),
-		asked: map[[2]int64]time.Time{},
+		mu: newLock(), asked: map[[2]int64]time.Time{},
 	}
 }
 
 // start makes the donor available until ctx ends, and answers its requests. The slave has proved that it has the log.
 func (d *donor) start(ctx context.Context) {
-	d.ctx = ctx
+	p := d.link.peer
+	d.ctx, d.replica = ctx, repair.Replica{Name: cmp.Or(p.link().Name, p.name), ID: p.id} // a master's is an address
 	d.repairs.add(d)
 	// The receiving goroutine must not send answers: both nodes could block in a write.
 	d.link.work.Go(func() {
 		d.serve()
 		d.repairs.remove(d)
-		d.mu.Lock() // the log can be truncated after the connection, so a repair under way ends first
-		defer d.mu.Unlock()
+		d.mu.lock() // the log can be truncated after the connection, so a repair under way ends first
+		defer d.mu.unlock()
 		clear(d.asked)
 	})
 }
@@ -128,6 +131,7 @@ func (d *donor) receive(k kind, b []byte) error {
 	if f.Repaired {
 		replace(d.corrected, f.Corrected)
 		d.renewed.Store(true)
+		d.repairs.store.Retract(d.replica.Name)
 		d.repairs.store.Renew()
 		d.repairs.wake()
 	}
@@ -158,8 +162,8 @@ func (d *donor) takeCorrected() []corrupt.Range {
 
 // repair patches a range with the bytes of the donor, unless it has tried that recently.
 func (d *donor) repair(ctx context.Context, listed corrupt.Range) error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+	d.mu.lock()
+	defer d.mu.unlock()
 	if d.ctx.Err() != nil || !d.isDueLocked(listed) {
 		return nil
 	}
@@ -168,14 +172,35 @@ func (d *donor) repair(ctx context.Context, listed corrupt.Range) error {
 	defer context.AfterFunc(d.ctx, cancel)()
 	store := d.repairs.store
 	patches := store.Patches()
+	isComplete, err := d.patch(ctx, listed)
+	if store.Patches() != patches {
+		delete(d.asked, keyOf(listed))
+		return err
+	}
+	if err == nil || errors.Is(err, repair.ErrDiverged) {
+		store.NoteLacking(d.replica, listed)
+	}
+	if !isComplete {
+		return err
+	}
+	if _, isListed := store.List().At(listed.From); !isListed {
+		return nil
+	}
+	ctx, stop := context.WithTimeoutCause(ctx, d.link.dead, errNoAnswer)
+	defer stop()
+	return d.send(ctx, fetch{Suspect: &listed.From})
+}
+
+// patch passes the donor's bytes for a range to the store. It reports whether the donor's log has all of the range.
+func (d *donor) patch(ctx context.Context, listed corrupt.Range) (isComplete bool, _ error) {
 	for from := listed.Previous; from < listed.To; {
 		b, err := d.window(ctx, from, min(listed.To, d.repairs.n.log.Ends().Written))
 		if err != nil || len(b) == 0 {
-			return err
+			return false, err
 		}
-		reached, err := store.Patch(ctx, d.link.peer.name, from, b)
+		reached, err := d.repairs.store.Patch(ctx, d.link.peer.name, from, b)
 		if err != nil {
-			return err
+			return false, err
 		}
 		// The donor may repair its log between two windows. A second one would then lack the garbled end of the
 		// previous record.
@@ -184,16 +209,7 @@ func (d *donor) repair(ctx context.Context, listed corrupt.Range) error {
 		}
 		from = reached
 	}
-	if store.Patches() != patches {
-		delete(d.asked, keyOf(listed))
-		return nil
-	}
-	if _, isListed := store.List().At(listed.From); !isListed {
-		return nil
-	}
-	ctx, stop := context.WithTimeoutCause(ctx, d.link.dead, errNoAnswer)
-	defer stop()
-	return d.send(ctx, fetch{Suspect: &listed.From})
+	return true, nil
 }
 
 func keyOf(r corrupt.Range) [2]int64 { return [2]int64{r.From, r.To} }

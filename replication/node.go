@@ -146,7 +146,7 @@ func start(store *warmlog.Store, o Options) (*Node, error) {
 	n.done.Go(n.watchFaults)
 	n.done.Go(n.seekFormerMaster)
 	saved := state.get()
-	n.parts.Identity = parts.Identity{ID: saved.ID, FormerNames: saved.FormerNames()}
+	n.parts.Identity = parts.Identity{FormerNames: saved.FormerNames()}
 	n.parts.NameOfNode = n.nameOf
 	n.parts.AwaitCopies = n.master.awaitCopies
 	if n.listener != nil {

@@ -28,6 +28,7 @@ type peer struct {
 	flushed atomic.Int64 // the same on disk
 	sent    atomic.Int64 // physical offset up to which it was sent the log
 	begin   atomic.Int64 // physical offset at which the log of a slave begins, or 0: see server.noteBegin
+	first   atomic.Int64 // the same for each slave that was welcomed
 	heard   atomic.Int64 // clock time when something was received last
 	bytes   atomic.Int64 // of the log, sent or received
 	awaited atomic.Int64 // physical offset from which on a master keeps its log for absent slaves

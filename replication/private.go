@@ -7,6 +7,7 @@ import (
 	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/files/remote"
+	"github.com/warmlog/warmlog/internal/store/sources"
 )
 
 // privateNode has the methods of a [Node] that only this module calls.
@@ -24,6 +25,10 @@ func (p privateNode) MayFollowLoss() bool { return p.n.state.get().Epochs.Last()
 func (p privateNode) Outdated(document string) error { return p.n.outdated(document) }
 
 func (p privateNode) Supplier(name string) remote.Supplier { return p.n.supplier(name) }
+
+func (p privateNode) LastLink(name string) sources.Link { return p.n.master.lastLink(name) }
+
+func (p privateNode) StoreID() string { return p.n.state.get().ID }
 
 func (p privateNode) WhyNotAccepting() string { return p.n.whyNotAccepting() }
 

@@ -88,7 +88,7 @@ func (r *repairs) add(d *donor) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.donors = append(r.donors, d)
-	d.disconnect = r.store.Connect(d.link.peer.name)
+	d.disconnect = r.store.Connect(d.replica.Name)
 	r.wake()
 }
 
@@ -97,6 +97,12 @@ func (r *repairs) remove(d *donor) {
 	defer r.mu.Unlock()
 	r.donors = slices.DeleteFunc(r.donors, func(other *donor) bool { return other == d })
 	d.disconnect()
+}
+
+// addUnable declares that a node of release 0.2 is connected until ctx ends. It cannot be asked, so no reader must wait
+// for its answer.
+func (r *repairs) addUnable(ctx context.Context, name string) {
+	context.AfterFunc(ctx, r.store.Exempt(name))
 }
 
 func (r *repairs) wake() { signal(r.again) }

@@ -278,6 +278,11 @@ func (s *server) place(ctx context.Context) (welcome, error) {
 		w.Awaited = &awaited
 	}
 	s.peer.sent.Store(w.From)
+	first := w.From
+	if !w.StartOver && s.them.Min < s.them.End {
+		first = min(first, s.them.Min)
+	}
+	s.peer.first.Store(first)
 	s.proof.Store(&proof)
 	s.same.Store(new(w.Same))
 	if err := s.link.sendJSON(kindWelcome, w); err != nil {

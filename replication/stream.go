@@ -24,6 +24,8 @@ func (s *server) stream(ctx context.Context, from int64) error {
 	if s.version >= repairVersion {
 		s.donor.start(ctx)
 		s.awaitRepairs(ctx)
+	} else {
+		s.n.repairs.addUnable(ctx, s.them.Name)
 	}
 	f := s.newFeed(from)
 	log := s.n.log

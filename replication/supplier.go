@@ -22,6 +22,7 @@ func (n *Node) supplier(name string) remote.Supplier {
 // supplier is the master's end of a connection for fetches.
 type supplier struct {
 	link    *link
+	store   string        // the ID of the slave's store
 	maxSize int64         // of the records in an answer
 	ended   chan struct{} // closed with the connection
 	// slots has a value for each request that the slave has not answered, also if its caller has given up.
@@ -51,7 +52,7 @@ func (n *Node) serveSupplier(l *link, them *hello) error {
 	n.connections.remove(l.conn) // each slave has one, so they need no limit of their own
 	reads := min(max(them.Reads, minReads), maxReads)
 	s := &supplier{
-		link: l, maxSize: remote.MaxBytes + n.log.SegmentSize(), ended: make(chan struct{}),
+		link: l, store: t.store, maxSize: remote.MaxBytes + n.log.SegmentSize(), ended: make(chan struct{}),
 		slots: make(chan struct{}, reads), requests: make(chan read, reads), waiting: map[uint64]chan supplied{},
 	}
 	defer close(s.ended)
@@ -68,6 +69,9 @@ func (n *Node) serveSupplier(l *link, them *hello) error {
 }
 
 var errSupplierGone = errors.New("the connection with the slave has ended")
+
+// StoreID implements history.StoreSupplier.
+func (s *supplier) StoreID() string { return s.store }
 
 // Fetch implements [remote.Supplier].
 func (s *supplier) Fetch(ctx context.Context, r *remote.Request) (remote.Answer, error) {

@@ -11,9 +11,10 @@ import (
 // ticket admits the second connection of a slave: see supply.go. It ends with the first connection, unless the slave
 // has paused its copy. That slave connects again and again, and each connection takes the ticket of the one before.
 type ticket struct {
-	text string
-	ctx  context.Context // ends the second connection
-	end  context.CancelFunc
+	text  string
+	store string          // the ID of the slave's store
+	ctx   context.Context // ends the second connection
+	end   context.CancelFunc
 
 	supplier atomic.Pointer[supplier] // nil while there is no second connection
 }
@@ -25,7 +26,7 @@ func (s *server) issueTicket() string {
 	}
 	t := s.peer.ticket.Load()
 	if t == nil {
-		t = &ticket{text: randomID()}
+		t = &ticket{text: randomID(), store: s.peer.id}
 		t.ctx, t.end = context.WithCancel(s.term)
 		s.peer.ticket.Store(t)
 	}

@@ -53,7 +53,8 @@
 //
 // # Corruption
 //
-// If a record of the journal is corrupt, the master rebuilds the state from the other records, and sets
+// If a record of the journal is corrupt, timers and work queues pause while an absent node may have it intact: see
+// docs/backup.md#corruption. If no node has it, the master rebuilds the state from the other records, and sets
 // [warmlog.WorkLost]. The effect depends on the record:
 //
 //   - If it has marked a message as delivered or cancelled, the message is delivered, perhaps for the second time.

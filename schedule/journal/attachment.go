@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/store/health"
+	"github.com/warmlog/warmlog/internal/store/record"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
@@ -36,7 +37,8 @@ type unreadable struct {
 
 // Attached returns the record that is attached to a row, or another copy of it. It returns nil if the queue in its
 // PropTopic and PropQueue was deleted after the [State.Stamp] in Row.Value, or if the record is lost: see
-// [warmlog.WorkLost]. Above the high watermark it fails with [warmlog.ErrBeyond].
+// [warmlog.WorkLost]. Above the high watermark it fails with [warmlog.ErrBeyond]. It also fails while an absent node
+// may have a corrupt record intact.
 func (s *State) Attached(r Row) (*message.View, error) {
 	var v *message.View
 	var err error
@@ -63,6 +65,9 @@ func (s *State) readBody(r Row) (*message.View, error) {
 	v, _, cause := s.j.store.Record(r.body, nil)
 	if cause == nil {
 		return &v, nil
+	}
+	if errors.Is(cause, record.ErrAwaited) {
+		return nil, errPaused
 	}
 	if !isUnreadable(cause) {
 		return nil, cause

@@ -8,7 +8,7 @@
 // so a replay applies the record only if the message follows. This makes deliveries exactly-once.
 //
 // Accepted work is either done or reported as lost, by health.Monitor.ReportLoss. A replay that lacks records repeats
-// messages rather than skip them (gaps.go and repair.go).
+// messages rather than skip them (gaps.go and repair.go), but first waits for the nodes that have them (pause.go).
 //
 // These files decide how a change is written:
 //
@@ -69,11 +69,12 @@ type Journal struct {
 	hasUnsaved atomic.Bool
 	sharers    atomic.Int32 // calls of shareAs
 
-	mu      lock   // guards the rest
-	state   *State // nil: not loaded
-	watched map[string]chan struct{}
-	closed  bool
-	awaited awaited
+	mu       lock   // guards the rest
+	state    *State // nil: not loaded
+	watched  map[string]chan struct{}
+	closed   bool
+	awaited  awaited
+	pausedAt pause
 }
 
 // State has the tables of one term as the master. It may be used only within [Journal.Do] and [Journal.Commit].

@@ -19,14 +19,8 @@ import (
 // The repaired state is due for a snapshot, so that the next replay begins after the corruption. If that write fails,
 // the next replay repairs the state again.
 func (j *Journal) restore(ctx context.Context, term int64) (*State, error) {
-	r, err := j.replayNewest(ctx, term, true)
+	r, err := j.replayWhole(ctx, term)
 	if err != nil {
-		return nil, err
-	}
-	if err := r.findLostJournal(); err != nil {
-		return nil, err
-	}
-	if err := r.findUnlistedEnd(ctx); err != nil {
 		return nil, err
 	}
 	if err := r.adoptBodies(ctx); err != nil {

@@ -161,7 +161,7 @@ func (r *Router) routeExpired(
 			return r.sendToKeeper(p, batch, answer, reason)
 		}
 	case !r.SendsHome():
-	case len(batch.Corrupt) > 0 && r.Follows() && r.Master().hasOtherOlder(r.options.Name):
+	case len(batch.Corrupt) > 0 && r.Follows() && r.mayMasterRepair():
 		// Repairs come from the master, which may lack the record. It can ask the other slaves.
 		batch.NextOffset, batch.Corrupt = p.Request.Offset, nil
 		return routing.Answer{Code: routing.PullRetryImmediately, Broker: routing.MasterID}, Unserved
@@ -196,6 +196,13 @@ func (r *Router) sendToKeeper(
 		return routing.Answer{Code: answer.Code, Broker: slave.id}, Expired
 	}
 	return answer, reason
+}
+
+// mayMasterRepair reports whether the master of this slave can ask a third node for a corrupt record.
+func (r *Router) mayMasterRepair() bool {
+	master := r.Master()
+	_, isInMastersLog := r.parts.Repair.List().Next(master.Start)
+	return isInMastersLog && len(master.Nodes) > 2 || master.hasOtherOlder(r.options.Name)
 }
 
 // hasOtherOlder reports whether a master can fetch messages below its log from another slave than one with a name.

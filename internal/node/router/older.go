@@ -14,7 +14,8 @@ import (
 // absentAfter is the silence after which the condition begins. Slaves connect again after each change of the epoch.
 const absentAfter = time.Second
 
-// watchSources sets the condition source-absent while a master lacks messages that only silent sources have.
+// watchSources sets the condition source-absent while a master lacks messages that only silent sources have, and while
+// corrupt records wait for an absent node.
 func (r *Router) watchSources(ctx context.Context) {
 	var absent []sources.Older
 	answeredFrom := r.parts.Log.Min() // physical offset
@@ -41,13 +42,13 @@ func (r *Router) watchSources(ctx context.Context) {
 			"or give it up with Node.GiveUpSource if it is lost",
 			sources.Absence(absent), answeredFrom)
 	} else if unasked := r.absentDonors(); len(unasked) > 0 {
-		cause = fmt.Errorf("%w; readers of corrupt records wait for their repair: start that node, "+
-			"or give it up with Node.GiveUpSource if it is lost", sources.Absence(unasked))
+		cause = fmt.Errorf("a node that may have corrupt records intact does not answer: %s; their readers wait: "+
+			"start that node, or give it up at the master with Node.GiveUpSource if it is lost", sources.Names(unasked))
 	}
 	r.parts.Health.Update(health.SourceAbsent, "", cause)
 }
 
-// absentDonors returns the sources without a connection that may have corrupt records of this log intact.
+// absentDonors returns the nodes without a connection that may have corrupt records of this log intact.
 func (r *Router) absentDonors() []sources.Older {
 	if r.parts.Repair == nil {
 		return nil

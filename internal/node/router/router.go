@@ -145,7 +145,7 @@ func (r *Router) Self() Info {
 	o := &r.options
 	return Info{
 		Name: o.Name, ClientAddress: o.ClientAddress, Token: r.token,
-		Store: r.identity.ID, FormerNames: r.identity.FormerNames,
+		Store: private.Of(r.replication).StoreID(), FormerNames: r.identity.FormerNames,
 		Readable: r.slaveRead.Load(), Zone: o.Zone, Reports: true, Keeps: r.isAble(), Supplies: true,
 	}
 }

@@ -1,6 +1,7 @@
 package router
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/store/rewinds"
 	"github.com/warmlog/warmlog/internal/store/sources"
@@ -57,7 +59,15 @@ func (g groupView) Present() sources.Present {
 	nodes, master, now := g.replication.Others(nil), Info{}, time.Now()
 	if !p.IsMaster { // a master would describe itself, for each pull of older messages
 		master = g.Master()
+		if len(nodes) == 1 && nodes[0].Connected {
+			p.Master = nodes[0].Name
+		}
 	}
+	if g.Leads() {
+		p.Written = g.store.Replica().Ends().Written
+	}
+	p.Remembered = g.replication.AbsentSlaves()
+	p.HasCorruption = g.parts.Repair != nil && len(g.parts.Repair.List().All()) > 0
 	for _, info := range g.others.known() {
 		if info.Name == g.options.Name || info.Host != "" {
 			continue
@@ -67,6 +77,7 @@ func (g groupView) Present() sources.Present {
 			peer.IsConnected, peer.Written = nodes[i].Connected, max(nodes[i].Written, 0)
 		}
 		if p.IsMaster {
+			g.addLink(&peer)
 			peer.Serves = info.Readable && info.Keeps && (peer.IsConnected || g.expiries.mayReturn(now, info.Name))
 		} else { // only the master knows which slaves run
 			peer.Serves = info.Name == master.Name || master.KeeperStart != nil && info.Start == *master.KeeperStart
@@ -75,6 +86,16 @@ func (g groupView) Present() sources.Present {
 		p.Peers = append(p.Peers, peer)
 	}
 	return p
+}
+
+// addLink completes a slave by its last connection with this master. The Info under its name can still be that of
+// another store.
+func (g groupView) addLink(peer *sources.Peer) {
+	link := private.Of(g.replication).LastLink(peer.Name)
+	peer.Link, peer.ID = link, cmp.Or(link.ID, peer.ID)
+	if link.IsPaused {
+		peer.IsConnected, peer.Written = true, link.Written
+	}
 }
 
 // refreshSources passes the Info of the other nodes to the table.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/warmlog/warmlog/commitlog"
@@ -11,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/record"
 	"github.com/warmlog/warmlog/internal/store/repair"
+	"github.com/warmlog/warmlog/internal/store/sources"
 	"github.com/warmlog/warmlog/internal/store/trim"
 	"github.com/warmlog/warmlog/internal/store/view"
 	"github.com/warmlog/warmlog/message"
@@ -265,13 +267,16 @@ func (w *writer) collectByQueues(ctx context.Context, d *archived.Draft) error {
 }
 
 // awaitsRepair reports whether the object at a physical offset waits for an absent replica that may repair one of its
-// records. Like a reader it waits for a source however long that takes. Any other replica gets Settings.MaxDelay,
-// unless the disk runs out of space.
+// records. It waits as long as a reader does, and at least for Settings.MaxDelay. If the disk runs out of space, it
+// waits only for a source.
 func (w *writer) awaitsRepair(from int64) bool {
 	o := &w.options
 	if w.corruptAt != from || w.corruptSince.IsZero() {
 		w.corruptAt, w.corruptSince = from, time.Now()
 	}
-	isLate := time.Since(w.corruptSince) >= o.MaxDelay || o.Health.LacksSpace() || o.Health.IsCleaning()
-	return o.Host.HasReplicas() && !isLate || len(w.Repairer.Unasked(repair.Anywhere)) > 0
+	unasked := w.Repairer.Unasked(repair.Anywhere)
+	if o.Health.LacksSpace() || o.Health.IsCleaning() {
+		return slices.ContainsFunc(unasked, func(node sources.Older) bool { return node.IsSource })
+	}
+	return len(unasked) > 0 || o.Host.HasReplicas() && time.Since(w.corruptSince) < o.MaxDelay
 }

@@ -26,7 +26,7 @@ type Fetcher struct {
 
 // NewFetcher returns a fetcher without slaves.
 func NewFetcher(queues *view.Queues) *Fetcher {
-	return &Fetcher{queues: queues, silences: silences{since: map[string]time.Time{}}}
+	return &Fetcher{queues: queues, silences: silences{since: map[nodeKey]time.Time{}}}
 }
 
 // SetSlaves sets the function that returns the connection to a slave, or nil.
@@ -35,15 +35,24 @@ func (f *Fetcher) SetSlaves(slaves func(name string) remote.Supplier) { f.slaves
 // ErrNoSupplier is the error of a request that no connected slave can answer.
 var ErrNoSupplier = errors.New("no slave can supply the messages")
 
-// supplierOf returns nil for a node without a connection.
+// StoreSupplier is the connection to a slave that knows which store that slave has.
+type StoreSupplier interface{ StoreID() string }
+
+// supplierOf returns nil for a node without a connection. The answer of another store under its name would make readers
+// skip its messages.
 func (f *Fetcher) supplierOf(o sources.Older) remote.Supplier {
 	if o.Direct != nil {
 		return o.Direct
 	}
-	if slaves := f.slaves.Load(); slaves != nil {
-		return (*slaves)(o.Name)
+	slaves := f.slaves.Load()
+	if slaves == nil {
+		return nil
 	}
-	return nil
+	supplier := (*slaves)(o.Name)
+	if s, ok := supplier.(StoreSupplier); ok && !o.IsStore(s.StoreID()) {
+		return nil
+	}
+	return supplier
 }
 
 // Has implements [remote.Source]. A fetcher offers no record that the log has itself.
@@ -155,7 +164,7 @@ func (f *Fetcher) survey(ctx context.Context, request *remote.Request, nodes []s
 func (f *Fetcher) ask(
 	ctx context.Context, o sources.Older, request *remote.Request, hasOthers bool,
 ) (remote.Answer, error) {
-	name, supplier := o.Name, f.supplierOf(o)
+	supplier := f.supplierOf(o)
 	if supplier == nil {
 		return remote.Answer{}, ErrNoSupplier
 	}
@@ -164,10 +173,10 @@ func (f *Fetcher) ask(
 		ctx, cancel = context.WithTimeoutCause(ctx, remote.Patience, remote.ErrLate)
 		defer cancel()
 	}
-	f.silences.note(name, false)
+	f.silences.note(o, false)
 	a, err := supplier.Fetch(ctx, request)
 	if err == nil {
-		f.silences.note(name, true)
+		f.silences.note(o, true)
 	}
 	return a, err
 }
@@ -176,11 +185,11 @@ func (f *Fetcher) ask(
 // the first call. It asks a silent one for nothing, so that the silence ends even if no reader is left.
 func (f *Fetcher) IsSilent(ctx context.Context, o sources.Older, logMin int64, d time.Duration) bool {
 	if f.supplierOf(o) == nil {
-		f.silences.note(o.Name, false)
-	} else if f.silences.lasts(o.Name, 0) {
+		f.silences.note(o, false)
+	} else if f.silences.lasts(o, 0) {
 		_, _ = f.ask(ctx, o, &remote.Request{Physical: remote.Expired, Dispatched: logMin}, true)
 	}
-	return f.silences.lasts(o.Name, d)
+	return f.silences.lasts(o, d)
 }
 
 // ForgetSilences forgets those of all nodes but some.

@@ -32,9 +32,8 @@ import (
 // ErrCloseInCallback is the result of a Close that would wait for its own caller.
 var ErrCloseInCallback = errors.New("a callback has called Close, which continues in the background")
 
-// Identity tells which node of a group a store is, whatever its name.
+// Identity tells which node of a group a store has been.
 type Identity struct {
-	ID          string
 	FormerNames []string // of this store, and not of one that it is a copy of
 }
 

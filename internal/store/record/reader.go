@@ -45,7 +45,8 @@ func (s *Source) Stream(q *consumequeue.Queue, end int64) *Reader {
 // The error is [commitlog.ErrGone] or [commitlog.ErrBeyond] if the message has left its queue, a
 // *[message.CorruptionError] if it is given up, or the failure of a read.
 func (r *Reader) Read(ctx context.Context, off int64) (*message.View, error) {
-	for rebuilt, awaited := false, false; ; rebuilt = true {
+	isAwaited := false
+	for rebuilt, hasWaited := false, false; ; rebuilt = true {
 		err := r.attempt(ctx, off)
 		if err == nil {
 			return &r.view, nil
@@ -63,13 +64,15 @@ func (r *Reader) Read(ctx context.Context, off int64) (*message.View, error) {
 		isEntryRight := rebuilt || r.entry.IsLost() || failsChecksum
 		hasNoPlace := isEntryRight && !r.entry.Real()
 		switch {
-		case !errors.Is(err, message.ErrCorrupt), awaited, hasNoPlace:
-			return nil, err
+		case !errors.Is(err, message.ErrCorrupt), hasWaited, hasNoPlace:
+			return nil, markAwaited(err, isAwaited)
 		case isEntryRight:
-			awaited = true
-			if again, failed := r.source.AwaitRepair(ctx, r.entry.Offset); !again {
-				return nil, cmp.Or(failed, err)
+			var again bool
+			var failed error
+			if again, isAwaited, failed = r.source.await(ctx, r.entry.Offset); !again {
+				return nil, cmp.Or(failed, markAwaited(err, isAwaited))
 			}
+			hasWaited = true
 		default:
 			if err := r.queue.Rebuild(ctx, off, true); err != nil {
 				return nil, err

@@ -10,6 +10,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/internal/files/readahead"
@@ -27,6 +28,28 @@ type Source struct {
 	LastRewind func() *rewinds.Rewind
 	// AwaitRepair waits for the repair of the record at a physical offset, and reports whether to read it once more.
 	AwaitRepair func(ctx context.Context, off int64) (again bool, err error)
+	// IsAwaited reports whether a node that has not answered may still repair that record. It may be nil.
+	IsAwaited func(off int64) bool
+}
+
+// ErrAwaited comes with the corruption of a record that another node may still repair. A reader that would give the
+// record up for good tries again later instead.
+var ErrAwaited = errors.New("another node may have the record intact")
+
+// await waits for the repair of a record. isAwaited is from before the next read, because a repair ends the wait for
+// all nodes.
+func (s *Source) await(ctx context.Context, off int64) (again, isAwaited bool, err error) {
+	again, err = s.AwaitRepair(ctx, off)
+	return again, s.IsAwaited != nil && s.IsAwaited(off), err
+}
+
+// markAwaited adds ErrAwaited to a corruption if isAwaited is set.
+func markAwaited(err error, isAwaited bool) error {
+	c, isCorrupt := errors.AsType[*message.CorruptionError](err)
+	if !isAwaited || !isCorrupt {
+		return err
+	}
+	return &message.CorruptionError{File: c.File, Offset: c.Offset, Err: fmt.Errorf("%w; %w", c.Err, ErrAwaited)}
 }
 
 // At reads the record at a physical offset into buf or a larger buffer, which it returns for the next call.
@@ -45,10 +68,11 @@ func (s *Source) At(ctx context.Context, off int64, buf []byte) (message.View, [
 	if !errors.Is(err, message.ErrCorrupt) || s.IsBlank(off, buf) {
 		return v, buf, err
 	}
-	if again, failed := s.AwaitRepair(ctx, off); !again {
-		return v, buf, cmp.Or(failed, err)
+	again, isAwaited, failed := s.await(ctx, off)
+	if again {
+		v, buf, err = s.readVerified(off, 0, buf)
 	}
-	return s.readVerified(off, 0, buf)
+	return v, buf, cmp.Or(failed, markAwaited(err, isAwaited))
 }
 
 // IsBlank reports whether bytes at a physical offset begin the blank at the end of their segment.

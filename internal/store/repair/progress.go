@@ -8,6 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/corrupt"
+	"github.com/warmlog/warmlog/internal/store/sources"
 )
 
 // progress records which steps were taken for each listed range, and which readers wait. A range is settled once it is
@@ -21,6 +22,7 @@ type progress struct {
 	waiters  map[*waiter]struct{}
 	overdue  map[int64]bool // places at which a reader has waited in vain: see placeOf
 	replicas []string       // the names of those that are connected
+	exempt   []string       // the names of connected ones that cannot be asked
 	round    int64          // grows whenever a replica may have records that it lacked before
 	stopped  bool
 }
@@ -30,6 +32,8 @@ type steps struct {
 	patches    int
 	isReviewed bool  // since its last patch
 	askedIn    int64 // the last round in which all replicas were asked for it
+	// lacking are the replicas that have answered without repairing it. A failed request is no answer.
+	lacking []Replica
 }
 
 // waiter is a reader that could not use the record at a physical offset.
@@ -107,11 +111,26 @@ func (p *progress) disconnect(replica string) {
 	})
 }
 
-// hasAsked reports whether a replica is connected, and could not repair a range.
-func (p *progress) hasAsked(replica string, listed corrupt.Range) bool {
+// retract forgets the answers of a replica.
+func (p *progress) retract(name string) {
+	p.update(func() {
+		for at, s := range p.steps {
+			s.lacking = slices.DeleteFunc(slices.Clone(s.lacking), func(r Replica) bool { return r.Name == name })
+			p.steps[at] = s
+		}
+	})
+}
+
+// hasAnswered reports whether a node cannot repair a range. After a patch, only the review shows what is left of it.
+func (p *progress) hasAnswered(node *sources.Description, listed corrupt.Range) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return slices.Contains(p.replicas, replica) && p.isSettledLocked(listed)
+	if slices.Contains(p.exempt, node.Name) {
+		return true
+	}
+	s := p.steps[spanOf(listed)]
+	isNode := func(r Replica) bool { return r.Name == node.Name && node.IsStore(r.ID) }
+	return (s.isReviewed || s.patches == 0) && slices.ContainsFunc(s.lacking, isNode)
 }
 
 // ranges iterates over the listed ranges. Before each one it yields those for which readers wait at that time, so that

@@ -3,9 +3,9 @@
 // with the frames in its files compare.go, corrupt.go and donor.go.
 //
 // A corrupt record may be repaired a moment later, but a consumer that has skipped it never returns. So every reader
-// calls [Repairer.Await] before it gives a record up. wait.go has that wait, and the longer one for an absent source.
-// getmessage/corrupt.go decides when a pull skips the record. After a repair, the store's renewDerived rebuilds the
-// state that it had derived from the corrupt bytes.
+// calls [Repairer.Await] before it gives a record up. wait.go has that wait, and absent.go the longer one for a node
+// that has not answered. getmessage/corrupt.go decides when a pull skips the record. After a repair, the store's
+// renewDerived rebuilds the state that it had derived from the corrupt bytes.
 //
 // Two copies of a record can both be valid and still differ, in a field without a checksum. The copy that matches its
 // queue entry then wins. If that does not decide, neither changes, and a warning is logged: see compare.go.

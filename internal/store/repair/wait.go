@@ -2,11 +2,9 @@ package repair
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/warmlog/warmlog/internal/files/corrupt"
-	"github.com/warmlog/warmlog/internal/store/sources"
 )
 
 // MaxWait is the longest time that a reader waits for the repair of a record.
@@ -48,28 +46,9 @@ func (r *Repairer) Search(ctx context.Context, search func()) error {
 	return err
 }
 
-// Unasked returns the sources that may have a corrupt record intact, and have not answered for it. The group waits for
-// a source however long it takes, so a consumer must not skip the record yet.
-//
-// The entry of a lost message can refer to the record of its neighbour. So an offset in no listed range, such as
-// [Anywhere], stands for all of them.
-func (r *Repairer) Unasked(off int64) (all []sources.Older) {
-	ranges := r.list.All()
-	if listed, ok := r.list.At(off); ok {
-		ranges = []corrupt.Range{listed}
-	}
-	for _, listed := range ranges {
-		for _, source := range r.o.SourcesOf(listed.From) {
-			if !r.progress.hasAsked(source.Name, listed) && !slices.Contains(all, source) {
-				all = append(all, source)
-			}
-		}
-	}
-	return all
-}
-
 // Connect declares that a replica can be asked for records, until the caller calls disconnect.
 func (r *Repairer) Connect(replica string) (disconnect func()) {
+	r.Retract(replica)
 	r.progress.renew(replica)
 	return func() { r.progress.disconnect(replica) }
 }

@@ -15,8 +15,10 @@
 // or an operator raises the beginning that a source has reported, and the passing of time does not. An answer that
 // needs an absent source waits or fails, and is not stored.
 //
-// A store can return under another name, and must not leave an absent source under its former one. table.go therefore
-// recognizes a node by the ID of its store. It also forgets removed nodes, except for sources, which must be given up.
+// A name does not identify a store, so identity.go recognizes a source by the ID of its store. The table forgets
+// removed nodes, except for sources, which must be given up.
+//
+// The table also tells which nodes may have a record that is corrupt in this log: see donors.go.
 //
 // To add a further kind of source, describe it as an [Older]. history.Fetcher then asks it.
 //

@@ -22,7 +22,8 @@ type saved struct {
 
 type savedNode struct {
 	Node
-	Report Report `json:"report"`
+	Report    Report `json:"report"`
+	LacksFrom int64  `json:"lacksFrom,omitempty"` // release 0.6 drops it
 }
 
 func (t *Table) file() layout.Sealed {
@@ -43,7 +44,7 @@ func (t *Table) Load() {
 	defer t.mu.Unlock()
 	for _, n := range s.Nodes {
 		if e := t.describeLocked(n.Description); e != nil {
-			e.Node, e.firsts = n.Node, firsts(n.Report)
+			e.Node, e.firsts, e.lacksFrom = n.Node, firsts(n.Report), n.LacksFrom
 		}
 	}
 	t.self, t.trimmed, t.isDirty = s.Self, firsts(s.Trimmed), false
@@ -75,7 +76,8 @@ func (t *Table) takeChanges() (s saved, isDirty bool) {
 	}
 	clone := func(f firsts) Report { return Report{f.At, maps.Clone(f.Firsts)} }
 	for _, n := range t.listLocked() {
-		s.Nodes = append(s.Nodes, savedNode{n, clone(t.nodes[n.Name].firsts)})
+		e := t.nodes[n.Name]
+		s.Nodes = append(s.Nodes, savedNode{n, clone(e.firsts), e.lacksFrom})
 	}
 	s.Self, s.Trimmed, t.isDirty = t.self, clone(t.trimmed), false
 	return s, true

@@ -33,11 +33,12 @@ func (t *Table) firstIn(f *firsts, q consumequeue.Named) (first int64, isKnown b
 
 func (t *Table) isValid(f *firsts) bool { return f.At > 0 && f.At >= t.options.Log.Min() }
 
-// SetReport takes the report of a node.
+// SetReport takes the report of a node, unless that is another store than the one in the table.
 func (t *Table) SetReport(name string, r Report) {
+	p := t.present()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if e := t.nodes[name]; e != nil && t.isValid((*firsts)(&r)) {
+	if e := t.nodes[name]; e != nil && e.IsStore(p.peer(name).ID) && t.isValid((*firsts)(&r)) {
 		// This log may yet get other deletions than those of the source, after a fail-over.
 		r.At = min(r.At, max(t.options.Dispatched(), t.options.Log.Min()))
 		e.firsts, t.isDirty = firsts(r), true
@@ -57,8 +58,8 @@ func (t *Table) Advance(trimmed Report) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	hasSource, hasOlder := false, false
-	for name, e := range t.nodes {
-		if name == t.self {
+	for _, e := range t.nodes {
+		if t.isSelfLocked(e) {
 			continue
 		}
 		hasSource = hasSource || e.Standing == Source

@@ -17,6 +17,8 @@ type Older struct {
 	Description // the name is empty for a node that is awaited, but has not described itself yet
 	IsSource    bool
 	IsConnected bool
+	// HasLostName is set if another store runs under its name.
+	HasLostName bool
 	// Direct answers the requests of any node. It is nil for a node, which only its master can ask.
 	Direct Archive
 	// First is at or below the offset of its first message in a queue. Only [Table.OlderIn] sets it.
@@ -51,16 +53,16 @@ func (t *Table) olderNodes(q consumequeue.Named, logMin int64, p Present) (all [
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for name, e := range t.nodes {
+	for _, e := range t.nodes {
 		if t.countsLocked(e, &p) && e.Start < logMin {
-			o := Older{Description: e.Description, IsSource: true, IsConnected: p.peer(name).IsConnected}
+			o := t.olderLocked(e, &p)
 			o.First, o.IsReported = t.firstIn(&e.firsts, q)
 			all = append(all, o)
 		}
 	}
 	for _, peer := range p.Peers {
 		e := t.nodes[peer.Name]
-		isListed := e != nil && (t.countsLocked(e, &p) || e.Standing == GivenUp && !peer.IsConnected)
+		isListed := e != nil && e.IsStore(peer.ID) && (t.countsLocked(e, &p) || e.Standing == GivenUp && !peer.IsConnected)
 		if peer.Serves && peer.Start < logMin && !isListed {
 			all = append(all, Older{Description: peer.Description, IsConnected: peer.IsConnected})
 		}
@@ -78,6 +80,13 @@ func (t *Table) olderNodes(q consumequeue.Named, logMin int64, p Present) (all [
 	return all
 }
 
+// olderLocked describes the node of an entry.
+func (t *Table) olderLocked(e *entry, p *Present) Older {
+	o := Older{Description: e.Description, IsSource: e.Standing == Source, IsConnected: p.peerOf(e).IsConnected}
+	o.HasLostName = !o.IsConnected && (p.peer(e.Name).IsConnected || e.Name == t.self)
+	return o
+}
+
 // Trimmed returns an offset below which a queue was trimmed by records that this log no longer has, or 0.
 func (t *Table) Trimmed(q consumequeue.Named) int64 {
 	t.mu.Lock()
@@ -93,8 +102,8 @@ func (t *Table) MayHaveOlder() bool {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for name, e := range t.nodes {
-		if name != t.self && e.Start < t.options.Log.Min() {
+	for _, e := range t.nodes {
+		if !t.isSelfLocked(e) && e.Start < t.options.Log.Min() {
 			return true
 		}
 	}
@@ -111,18 +120,25 @@ var ErrAbsent = errors.New("a node with older messages does not answer")
 
 // Absence returns an [ErrAbsent] that names some nodes.
 func Absence(all []Older) error {
+	if names := Names(all); names != "" {
+		return fmt.Errorf("%w: %s", ErrAbsent, names)
+	}
+	return fmt.Errorf("%w: the slaves have not connected yet", ErrAbsent)
+}
+
+// Names lists some absent nodes for an error.
+func Names(all []Older) string {
 	var names []string
 	for _, o := range all {
 		if o.Direct != nil {
 			names = append(names, fmt.Sprintf("%s (%v)", o.Name, cmp.Or(o.Direct.Failure(), remote.ErrLate)))
+		} else if o.HasLostName {
+			names = append(names, fmt.Sprintf("%.300q (it runs with another store: is its volume mounted?)", o.Name))
 		} else if o.Name != "" {
 			names = append(names, fmt.Sprintf("%.300q", o.Name))
 		}
 	}
-	if len(names) == 0 {
-		return fmt.Errorf("%w: the slaves have not connected yet", ErrAbsent)
-	}
-	return fmt.Errorf("%w: %s", ErrAbsent, strings.Join(names, ", "))
+	return strings.Join(names, ", ")
 }
 
 // Loss is what a queue loses with a source: the messages from From up to To. Fewer may be left at that source.

@@ -39,6 +39,8 @@ type Node struct {
 	Round int64 `json:"round,omitempty"`
 	// End is the physical offset that the log of an absent source had reached, or 0.
 	End int64 `json:"end,omitempty"`
+	// IsAbsent is set if the master has no connection with it. Releases up to 0.6 do not set it.
+	IsAbsent bool `json:"absent,omitempty"`
 }
 
 // scale has what the rule needs to know of the log, in bytes.

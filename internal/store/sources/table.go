@@ -26,6 +26,19 @@ type Peer struct {
 	Serves      bool
 	IsConnected bool
 	Written     int64 // physical offset up to which a connected slave has the log
+	Link        Link
+}
+
+// Link is what a master knows of a slave from their last connection in this term. It is zero without one. Unlike a
+// description, it is never from another store or from an earlier time.
+type Link struct {
+	ID string // of the slave's store
+	// Begin is the physical offset at which its log began when it connected. It has no record from Sent on.
+	Begin, Sent int64
+	// Written is the physical offset up to which it has acknowledged the log.
+	Written int64
+	// IsPaused is set while it supplies records, but copies none because its disk is full.
+	IsPaused bool
 }
 
 // Present is the group as its node sees it at one moment.
@@ -39,6 +52,15 @@ type Present struct {
 	// AwaitsUnknown is set while a node that has not described itself may be about to connect.
 	AwaitsUnknown bool
 	Peers         []Peer
+
+	// Master is the name of the master that a slave is connected with, or empty.
+	Master string
+	// Written is the physical end of the log of a master that accepts messages, and otherwise 0.
+	Written int64
+	// HasCorruption is set if this log has corrupt records.
+	HasCorruption bool
+	// Remembered are the slaves that a master knows from before its start, and that have not connected since.
+	Remembered []string
 }
 
 func (p *Present) peer(name string) Peer {
@@ -77,6 +99,8 @@ type Table struct {
 
 	mu      sync.Mutex
 	self    string            // guarded by mu
+	selfID  string            // of this store; guarded by mu
+	place   place             // guarded by mu
 	nodes   map[string]*entry // guarded by mu
 	trimmed firsts            // where trims that the log no longer shows have left queues; guarded by mu
 	isDirty bool              // the file is outdated; guarded by mu
@@ -88,6 +112,8 @@ type entry struct {
 	firsts  firsts    // as a source has reported them
 	written int64     // see Peer; 0: it has not been connected with this master
 	seen    time.Time // when it was last connected, or this node did not lead
+	// lacksFrom is a physical offset from which on an absent slave of this master has no record; 0: unknown.
+	lacksFrom int64
 	// isDisplaced is set if another node has taken its name, and has left it its own.
 	isDisplaced bool
 }
@@ -103,7 +129,7 @@ func (t *Table) Join(g Group) {
 	if e := t.nodes[t.self]; e != nil && t.self != own.Name && e.ID != own.ID { // the directory is a copy
 		delete(t.nodes, t.self)
 	}
-	t.self = own.Name
+	t.self, t.selfID, t.place.since = own.Name, own.ID, time.Now()
 	t.mu.Unlock()
 	t.group.Store(&g)
 }
@@ -130,23 +156,24 @@ func (t *Table) Refresh() {
 		return
 	}
 	p := (*g).Present()
-	p.Peers = append(p.Peers, Peer{Description: (*g).Own(), FormerNames: p.FormerNames, IsConnected: true})
+	own := Peer{Description: (*g).Own(), FormerNames: p.FormerNames, IsConnected: true, Written: p.Written}
+	p.Peers = append(p.Peers, own)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := time.Now()
+	t.selfID = own.ID
+	t.place.update(&p, now)
 	for _, peer := range p.Peers {
 		if p.IsMaster && peer.IsConnected {
 			t.renameLocked(&peer, &p)
 		}
 	}
 	for _, peer := range p.Peers {
-		// The description of a dead node can circulate for years, and that of a name may be of its former bearer.
-		if e := t.nodes[peer.Name]; peer.IsConnected || e != nil && !e.isDisplaced {
-			t.describeLocked(peer.Description)
-		}
+		t.notePeerLocked(&peer, &p)
 	}
-	for name, e := range t.nodes {
-		if peer := p.peer(name); peer.IsConnected || !p.IsMaster {
+	for _, e := range t.nodes {
+		t.noteAbsenceLocked(e, &p)
+		if peer := p.peerOf(e); peer.IsConnected || !p.IsMaster {
 			e.seen, e.written, e.isDisplaced = now, peer.Written, false
 		}
 		if e.Standing == Ordinary && now.Sub(e.seen) > forgetAfter {
@@ -155,35 +182,6 @@ func (t *Table) Refresh() {
 	}
 	if p.IsMaster {
 		t.decideLocked(&p)
-	}
-}
-
-// renameLocked gives a node with a new name the entry of its former one, so that no reader waits for that. Another
-// node that had the new name may be an absent source. It gets the former name, until it connects with its own.
-func (t *Table) renameLocked(peer *Peer, p *Present) {
-	if len(peer.FormerNames) == 0 || peer.ID == "" {
-		return
-	}
-	for _, former := range slices.Sorted(maps.Keys(t.nodes)) {
-		e, holder := t.nodes[former], p.peer(former)
-		isOwn := e.ID == peer.ID && former != peer.Name && (e.isDisplaced || slices.Contains(peer.FormerNames, former))
-		if !isOwn || e.Standing == GivenUp || holder.IsConnected && holder.ID == peer.ID {
-			continue
-		}
-		left := t.nodes[peer.Name]
-		if left == nil {
-			left = &entry{}
-		}
-		round := max(e.Round, left.Round)
-		if round > 0 { // both must replace what the other nodes have
-			round++
-		}
-		t.nodes[peer.Name], t.nodes[former], t.isDirty = e, left, true
-		e.Name, e.Round, e.isDisplaced = peer.Name, round, false
-		left.Name, left.Round, left.isDisplaced = former, round, true
-		if left.ID == "" || left.ID == peer.ID {
-			t.forgetLocked(left)
-		}
 	}
 }
 
@@ -216,9 +214,10 @@ func (t *Table) describeLocked(d Description) *entry {
 		e = &entry{seen: time.Now()}
 		t.nodes[d.Name] = e
 	}
-	if d.Start < e.Start { // it has another disk
+	if d.Start < e.Start || !e.IsStore(d.ID) { // it has another disk
 		e.firsts = firsts{}
 	}
+	d.ID = cmp.Or(d.ID, e.ID) // only the connection shows that of a slave of release 0.5
 	if e.Standing != Source { // saves a group without a source a write for each segment
 		e.Start = d.Start
 	}
@@ -232,8 +231,8 @@ func (t *Table) scale() scale { return scale{t.options.Log.Max(), t.options.Log.
 // decideLocked sets the standings at a master, and notes how far the absent sources have come.
 func (t *Table) decideLocked(p *Present) {
 	all, s := t.listLocked(), t.scale()
-	for name, e := range t.nodes {
-		isConnected := p.peer(name).IsConnected
+	for _, e := range t.nodes {
+		isConnected := p.peerOf(e).IsConnected
 		if standing := s.standingOf(&e.Node, isConnected, all); standing != e.Standing {
 			e.Standing, e.Round, t.isDirty = standing, e.Round+1, true
 		}
@@ -242,7 +241,7 @@ func (t *Table) decideLocked(p *Present) {
 			end = cmp.Or(e.End, e.written, s.end)
 		}
 		t.isDirty = t.isDirty || end != e.End
-		e.End = end
+		e.End, e.IsAbsent = end, !isConnected
 	}
 }
 
@@ -273,9 +272,7 @@ func (t *Table) Merge(list []Node, isMaster bool) {
 		if e == nil || theirs.Round < e.Round || theirs.Round == e.Round && !isMaster {
 			continue
 		}
-		before := e.Node
-		e.Standing, e.Round, e.End = theirs.Standing, theirs.Round, theirs.End
-		t.isDirty = t.isDirty || e.Node != before
+		t.adoptLocked(e, &theirs)
 	}
 	for name, e := range t.nodes {
 		isListed := slices.ContainsFunc(list, func(n Node) bool { return n.Name == name })
@@ -285,12 +282,23 @@ func (t *Table) Merge(list []Node, isMaster bool) {
 	}
 }
 
+// adoptLocked takes the decisions of another node about an entry. They include which store is the source of that name.
+func (t *Table) adoptLocked(e *entry, theirs *Node) {
+	if isOfSource := e.Standing == Source || theirs.Standing == Source; isOfSource && !e.IsStore(theirs.ID) {
+		t.describeLocked(theirs.Description)
+	}
+	e.IsAbsent = theirs.IsAbsent // not worth a write
+	before := e.Node
+	e.Standing, e.Round, e.End = theirs.Standing, theirs.Round, theirs.End
+	t.isDirty = t.isDirty || e.Node != before
+}
+
 // IsSource reports whether this node is a source.
 func (t *Table) IsSource() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.nodes[t.self]
-	return e != nil && e.Standing == Source
+	return e != nil && e.Standing == Source && t.isSelfLocked(e)
 }
 
 // IsKeptElsewhere reports whether a source keeps the log between two physical offsets after this node has deleted it.
@@ -300,12 +308,12 @@ func (t *Table) IsKeptElsewhere(from, to int64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	own := t.nodes[t.self]
-	for name, e := range t.nodes {
+	for _, e := range t.nodes {
 		if !t.countsLocked(e, &p) || e.Start > from {
 			continue
 		}
 		isCopied := e.End == 0 || e.End >= to
-		if peer := p.peer(name); peer.IsConnected && p.IsMaster {
+		if peer := p.peerOf(e); peer.IsConnected && p.IsMaster {
 			isCopied = peer.Written >= to
 		}
 		outlives := own == nil || own.Standing != Source || t.scale().keepsMore(&e.Description, &own.Description)
@@ -316,23 +324,9 @@ func (t *Table) IsKeptElsewhere(from, to int64) bool {
 	return false
 }
 
-// Having returns the other sources whose logs have a physical offset, if this node is the master.
-func (t *Table) Having(physical int64) (all []Older) {
-	p := t.present()
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, name := range slices.Sorted(maps.Keys(t.nodes)) {
-		e := t.nodes[name]
-		if p.IsMaster && t.countsLocked(e, &p) && e.Start <= physical && (e.End == 0 || physical < e.End) {
-			all = append(all, Older{Description: e.Description, IsSource: true, IsConnected: p.peer(name).IsConnected})
-		}
-	}
-	return all
-}
-
 // countsLocked reports whether a node is a source whose messages the readers of this one can get.
 func (t *Table) countsLocked(e *entry, p *Present) bool {
-	return e.Standing == Source && e.Supplies && e.Name != t.self && !p.IsAlone && !p.IsUnreplicated
+	return e.Standing == Source && e.Supplies && !t.isSelfLocked(e) && !p.IsAlone && !p.IsUnreplicated
 }
 
 // SlowestAbsent returns the lowest physical offset up to which an absent source has the log, or math.MaxInt64.
@@ -352,18 +346,24 @@ func (t *Table) SlowestAbsent() int64 {
 	return end
 }
 
-// ErrRefused is the error of giving up a node that is no absent source.
-var ErrRefused = errors.New("only an absent source can be given up")
+// ErrRefused is the error of giving up a node that is connected or unknown.
+var ErrRefused = errors.New("only an absent node of the group can be given up")
 
-// CheckGiveUp returns an [ErrRefused] unless a node is an absent source, or was given up.
+// CheckGiveUp returns an [ErrRefused] unless a name is that of an absent node. If another store runs under the name of
+// a source, the name stands for that source.
 func (t *Table) CheckGiveUp(name string) error {
 	p := t.present()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	switch e := t.nodes[name]; {
-	case name == t.self || p.peer(name).IsConnected:
+	e := t.nodes[name]
+	isKnown := e != nil || slices.Contains(p.Remembered, name)
+	if e == nil || e.Standing != Source {
+		e = &entry{Node: Node{Description: Description{Name: name}}} // matches each store
+	}
+	switch {
+	case t.isSelfLocked(e) || p.peerOf(e).IsConnected:
 		return fmt.Errorf("%w: %.300q is connected; stop it first", ErrRefused, name)
-	case e != nil && e.Standing != Ordinary:
+	case isKnown:
 		return nil
 	}
 	var names []string
@@ -376,14 +376,18 @@ func (t *Table) CheckGiveUp(name string) error {
 	return fmt.Errorf("%w: %.300q is no source; the sources are: %s", ErrRefused, name, sources)
 }
 
-// GiveUp ends the wait for a source.
+// GiveUp ends each wait for an absent node.
 func (t *Table) GiveUp(name string) error {
 	if err := t.CheckGiveUp(name); err != nil {
 		return err
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if e := t.nodes[name]; e != nil && e.Standing == Source {
+	e := t.nodes[name]
+	if e == nil {
+		e = t.describeLocked(Description{Name: name})
+	}
+	if e != nil && e.Standing != GivenUp {
 		e.Standing, e.Round, e.End, e.firsts, t.isDirty = GivenUp, e.Round+1, 0, firsts{}, true
 	}
 	return nil

@@ -1,0 +1,78 @@
+package repair
+
+import (
+	"context"
+	"slices"
+
+	"github.com/warmlog/warmlog/internal/files/corrupt"
+	"github.com/warmlog/warmlog/internal/store/sources"
+)
+
+// A record is given up for good only when each node that may have it has answered. Package sources tells which nodes
+// those are, and for how long an absent one counts. This file keeps their answers.
+
+// Replica is a node that was asked for a record. The ID of its store may be empty.
+type Replica struct{ Name, ID string }
+
+// NoteLacking records that a replica has answered, and could not repair a range.
+func (r *Repairer) NoteLacking(replica Replica, listed corrupt.Range) {
+	r.progress.record(listed, func(s *steps) {
+		if !slices.Contains(s.lacking, replica) {
+			s.lacking = append(s.lacking, replica)
+		}
+	})
+}
+
+// Retract forgets the answers of a replica, because it may have other records by now.
+func (r *Repairer) Retract(name string) { r.progress.retract(name) }
+
+// Exempt declares that a connected replica cannot be asked, until the caller calls end.
+func (r *Repairer) Exempt(name string) (end func()) {
+	p := r.progress
+	p.update(func() { p.exempt = append(p.exempt, name) })
+	return func() {
+		p.update(func() {
+			i := slices.Index(p.exempt, name)
+			p.exempt = slices.Delete(p.exempt, i, i+1)
+		})
+	}
+}
+
+// Unasked returns the nodes that may have a corrupt record intact, and have not answered for it. While there is one, a
+// consumer must not skip the record, and accepted work must not be given up.
+//
+// The entry of a lost message can refer to the record of its neighbour. So an offset in no listed range, such as
+// [Anywhere], stands for all of them.
+func (r *Repairer) Unasked(off int64) (all []sources.Older) {
+	ranges := r.list.All()
+	if listed, ok := r.list.At(off); ok {
+		ranges = []corrupt.Range{listed}
+	}
+	for _, listed := range ranges {
+		for _, node := range r.o.SourcesOf(listed.From) {
+			if !r.progress.hasAnswered(&node.Description, listed) && !slices.Contains(all, node) {
+				all = append(all, node)
+			}
+		}
+	}
+	return all
+}
+
+// MessagesAwaiting returns the corrupt messages for which the node with a name has not answered.
+func (r *Repairer) MessagesAwaiting(ctx context.Context, name string) (all []corrupt.Messages) {
+	for _, listed := range r.list.All() {
+		if slices.ContainsFunc(r.Unasked(listed.From), func(node sources.Older) bool { return node.Name == name }) {
+			all = append(all, r.o.Dispatcher.MessagesIn(ctx, listed.From, listed.To, maxQueues)...)
+		}
+	}
+	return all
+}
+
+// AwaitsUnknown reports whether a node may still repair a record from a physical offset on that no queue has. That is
+// the last record of its queue, if its head was corrupt before its entry was on disk.
+func (r *Repairer) AwaitsUnknown(ctx context.Context, from int64) bool {
+	return slices.ContainsFunc(r.list.All(), func(listed corrupt.Range) bool {
+		return listed.From >= from && len(r.Unasked(listed.From)) > 0 &&
+			len(r.o.Dispatcher.MessagesIn(ctx, listed.From, listed.To, 1)) == 0
+	})
+}
