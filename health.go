@@ -72,10 +72,11 @@ const (
 	// Remedy: Connect the slave to its master. Otherwise see docs/reference/conditions.md#the-ages-of-topics.
 	AgesUnknown = "ages-unknown"
 
-	// SourceAbsent: a source does not answer. That is a node which keeps older messages than this master. Readers of
-	// the messages that only it has must wait. Only the store of a node or broker sets this condition.
-	// Remedy: Start the named node. If it is lost, use "warmlog give-up" or Node.GiveUpSource. See
-	// docs/history.md#sources.
+	// SourceAbsent: readers wait for a node that does not answer. It is a source, which keeps older messages than this
+	// master, or it may have a record intact that is corrupt here. Only the store of a node or broker sets this
+	// condition.
+	// Remedy: Start the named node, with its own volume. If it is lost, use "warmlog give-up" or Node.GiveUpSource.
+	// See docs/history.md#sources.
 	SourceAbsent = "source-absent"
 
 	// ArchiveFailed: the archive cannot be written or read. Segments stay beyond their limits, and readers of archived
@@ -140,8 +141,8 @@ const (
 	// Remedy: Find all losses in the process's log, and send those messages again. Check the disk, and restart.
 	WorkLost = "work-lost"
 
-	// CorruptRecords: the log has corrupt records, which readers skip. The condition lasts until they are repaired from
-	// a replica, or deleted.
+	// CorruptRecords: the log has corrupt records. Readers skip them unless they wait for an absent node. The condition
+	// lasts until they are repaired from a replica, or deleted.
 	// Remedy: Check the disk. Start a node that has the records, or let them expire. See docs/backup.md#corruption.
 	CorruptRecords = "corrupt-records"
 

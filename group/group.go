@@ -42,9 +42,10 @@
 //
 // # Corruption
 //
-// If a record of the journal is corrupt, the master rebuilds the state from the other records, and sets
-// [warmlog.WorkLost]. It skips no message: one whose receipt or acknowledgement is lost is delivered again. In the
-// worst case a group begins again at its oldest message. A Seek or Delete whose record is lost is undone.
+// If a record of the journal is corrupt, workers get no messages while an absent node may have it intact. If no node
+// has it, the master rebuilds the state from the other records, and sets [warmlog.WorkLost]. It skips no message: one
+// whose receipt or acknowledgement is lost is delivered again. In the worst case a group begins again at its oldest
+// message. A Seek or Delete whose record is lost is undone.
 //
 // docs/work-queues.md is the manual of this package.
 package group

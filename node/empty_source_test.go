@@ -116,3 +116,21 @@ func TestCorruptRecordWaitsForTheVolumeOfASource(t *testing.T) {
 		master.getsRepaired(corruptOffset)
 	})
 }
+
+// No reader waits, because another source has the same messages. The new store would stay no source for good.
+func TestConditionNamesAFormerSourceThatNoReaderNeeds(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		master, source := newPair(t, smallSegments)
+		other := master.with(keeping(1)).open().newSlave("c", smallSegments).open()
+		other.supplies(master)
+		master.leavesHistoryTo(source.open(), 1)
+		other.supplies(master)
+		source.startsEmpty(master)
+		time.Sleep(outage)
+		if cause := master.absentSources(); !strings.Contains(cause, `"b" (it runs with another store`) {
+			t.Errorf("the condition is %q", cause)
+		}
+		master.giveUp("b")
+		waitfor.Equal(t, "the end of the condition", "", master.absentSources)
+	})
+}

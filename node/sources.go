@@ -34,13 +34,14 @@ import (
 //
 // # While a source is absent
 //
-// Pulls, [Node.Consume] and work queues wait only in the queues whose next message needs the source. That includes a
-// message whose record is corrupt at the master, because the source may have it intact. The start of a new group at
-// the first message, and a search, reset or trim by time, wait until their context ends, and then store nothing. Lags,
-// TrimConsumed, and trims and resets by offset go on.
+// Pulls, [Node.Consume] and work queues wait only in the queues whose next message needs the source. The start of a new
+// group at the first message, and a search, reset or trim by time, wait until their context ends, and then store
+// nothing. Lags, TrimConsumed, and trims and resets by offset go on. A source also counts as absent while another store
+// runs under its name, but not while its disk is full.
 //
-// Readers wait for a slave that is no source only until it has been disconnected for 5 s. After a start or a
-// promotion, the master gives such slaves the same time to connect.
+// Readers of expired messages wait for a slave that is no source only until it has been disconnected for 5 s. After a
+// start or a promotion, the master gives such slaves the same time to connect. Readers of a corrupt record wait for
+// such a slave for an hour, and for a source without limit: see docs/backup.md#corruption.
 //
 // # A node without replication
 //
@@ -63,7 +64,8 @@ type Source struct {
 }
 
 // QueueLoss is what a queue loses with a source: the messages from the offset From up to, but not including, To. It is
-// an upper bound if that source had not reported its last deletions.
+// an upper bound if that source had not reported its last deletions, or if another store runs under its name. A queue
+// has a further QueueLoss for each run of corrupt messages that wait for the node.
 type QueueLoss struct {
 	Topic   string `json:"topic"`
 	QueueID int32  `json:"queue"`
@@ -78,12 +80,16 @@ func (n *Node) SourceLoss(ctx context.Context, name string) ([]QueueLoss, error)
 	return n.lossOf(ctx, name, false)
 }
 
-// GiveUpSource ends the wait for a source that is lost, and returns the messages that only it had, by topic and queue.
-// Their readers get a report of the gap, and go on. The decision outlasts restarts and promotions. If the node connects
-// again after all, the messages that it still has can be read again.
+// GiveUpSource ends the wait for a node that is lost, and returns the messages that only it had, by topic and queue.
+// It is a source, or any node that may have a corrupt record intact. The readers of those messages get a report of the
+// gap, and go on. The decision outlasts restarts and promotions. If the node connects again after all, the messages
+// that it still has can be read again.
 //
-// A slave returns a [*NotMasterError]. The error is warmlog.ErrInvalid for a node that is connected, or is not among
-// [Status].Sources. If only the save fails, the decision holds nevertheless. The call is safe to repeat.
+// If another store runs under the name of a source, the call gives up the former store, and the new one takes its
+// place.
+//
+// A slave returns a [*NotMasterError]. The error is warmlog.ErrInvalid for a node that is connected or unknown. If only
+// the save fails, the decision holds nevertheless. The call is safe to repeat while no node of that name connects.
 func (n *Node) GiveUpSource(ctx context.Context, name string) ([]QueueLoss, error) {
 	return n.lossOf(ctx, name, true)
 }

@@ -153,6 +153,7 @@
 //	evidence.go                        what the machine shows about the log: its files, its mount, failed syncs
 //	acks.go, removal.go                changes of the number of slaves; the removal of a node
 //	compare.go, corrupt.go, donor.go   the repair of corrupt records from another node
+//	supply.go, ticket.go               the connection on which a master fetches records from a slave
 //	backup.go, full.go                 slaves with an old backup, or with a full disk
 //	startover.go, retention.go         what an empty node copies; which segments stay for absent slaves
 //	exchange.go, outdated.go           documents, and whether this node has those of its master

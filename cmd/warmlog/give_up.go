@@ -21,10 +21,12 @@ func (a *app) giveUp() *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "give-up NODE --broker HOST:PORT",
-		Short: "Stop waiting for a lost node that had older messages",
+		Short: "Stop waiting for a lost node whose messages readers need",
 		Long: `give-up lists the messages that only an absent node has, and how many of them each group has
-not consumed. Readers of those messages wait for that node, which the condition source-absent
-names. Without --force the command changes nothing.
+not consumed. These are older messages, and those whose records are corrupt at the master. Their
+readers wait for that node, which the condition source-absent names. If a source has got a new
+disk, NODE means its former store, and the node may run. Without --force the command changes
+nothing.
 
 With --force the readers skip those messages, also after a restart or a fail-over. If the node
 connects again after all, the messages that it still has can be read again.

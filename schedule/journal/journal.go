@@ -74,7 +74,7 @@ type Journal struct {
 	watched  map[string]chan struct{}
 	closed   bool
 	awaited  awaited
-	pausedAt pause
+	pausedAt pausePoint
 }
 
 // State has the tables of one term as the master. It may be used only within [Journal.Do] and [Journal.Commit].

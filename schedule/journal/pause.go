@@ -21,12 +21,12 @@ func (j *Journal) awaitsNode() bool { return len(j.parts.Repair.Unasked(repair.A
 
 // replayWhole is the replay of a master. It fails with errPaused instead of leaving out a record that may be repaired.
 func (j *Journal) replayWhole(ctx context.Context, term int64) (*replay, error) {
-	if j.pausedAt == (pause{term, j.parts.Repair.Patches(), true}) && j.awaitsNode() {
+	if j.pausedAt == (pausePoint{term, j.parts.Repair.Patches(), true}) && j.awaitsNode() {
 		return nil, errPaused // saves each call a replay with the same result
 	}
 	for {
 		patches := j.parts.Repair.Patches()
-		j.pausedAt = pause{}
+		j.pausedAt = pausePoint{}
 		r, err := j.replayNewest(ctx, term, true)
 		if err == nil {
 			err = r.findLostJournal()
@@ -39,7 +39,7 @@ func (j *Journal) replayWhole(ctx context.Context, term int64) (*replay, error) 
 		}
 		mayLackEnd := r.s.end > 0 && j.parts.Repair.AwaitsUnknown(ctx, r.s.end)
 		if mayLackEnd || r.needsSnapshot && j.awaitsNode() {
-			j.pausedAt = pause{term, patches, true}
+			j.pausedAt = pausePoint{term, patches, true}
 			return nil, errPaused
 		}
 		if j.parts.Repair.Patches() == patches || !r.needsSnapshot { // else a missing record may just have returned
@@ -48,8 +48,8 @@ func (j *Journal) replayWhole(ctx context.Context, term int64) (*replay, error) 
 	}
 }
 
-// pause identifies the log in which a replay has met a record that may be repaired.
-type pause struct {
+// pausePoint identifies the log in which a replay has met a record that may be repaired.
+type pausePoint struct {
 	term, patches int64
 	isSet         bool
 }

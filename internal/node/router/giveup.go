@@ -89,7 +89,7 @@ func (r *Router) GiveUp(ctx context.Context, name string, lags []progress.Lag) (
 	for _, loss := range all {
 		messages += loss.To - loss.From
 	}
-	r.options.Logger.Warn("a source was given up; readers skip the messages that only it has",
+	r.options.Logger.Warn("a node was given up; readers skip the messages that only it has",
 		"node", name, "queues", len(all), "messages", messages)
 	r.sources.Refresh() // another store under that name gets its entry
 	r.watchSources(ctx)

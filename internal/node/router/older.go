@@ -14,8 +14,8 @@ import (
 // absentAfter is the silence after which the condition begins. Slaves connect again after each change of the epoch.
 const absentAfter = time.Second
 
-// watchSources sets the condition source-absent while a master lacks messages that only silent sources have, and while
-// corrupt records wait for an absent node.
+// watchSources sets the condition source-absent while a master lacks messages that only silent sources have, while
+// corrupt records wait for an absent node, and while another store runs under the name of a source.
 func (r *Router) watchSources(ctx context.Context) {
 	var absent []sources.Older
 	answeredFrom := r.parts.Log.Min() // physical offset
@@ -44,6 +44,10 @@ func (r *Router) watchSources(ctx context.Context) {
 	} else if unasked := r.absentDonors(); len(unasked) > 0 {
 		cause = fmt.Errorf("a node that may have corrupt records intact does not answer: %s; their readers wait: "+
 			"start that node, or give it up at the master with Node.GiveUpSource if it is lost", sources.Names(unasked))
+	} else if former := r.sources.WithoutName(); len(former) > 0 && r.Leads() {
+		// No reader waits yet, but the nodes keep segments for it, and the new store is no source.
+		cause = fmt.Errorf("%w; restart that node with its volume, or give the former store up with Node.GiveUpSource",
+			sources.Absence(former))
 	}
 	r.parts.Health.Update(health.SourceAbsent, "", cause)
 }

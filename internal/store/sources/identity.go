@@ -26,6 +26,19 @@ func (p *Present) peerOf(e *entry) Peer {
 // isSelfLocked reports whether an entry is that of this store.
 func (t *Table) isSelfLocked(e *entry) bool { return e.Name == t.self && e.IsStore(t.selfID) }
 
+// WithoutName returns the sources under whose names other stores run.
+func (t *Table) WithoutName() (all []Older) {
+	p := t.present()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(t.nodes)) {
+		if o := t.olderLocked(t.nodes[name], &p); o.IsSource && o.HasLostName {
+			all = append(all, o)
+		}
+	}
+	return all
+}
+
 // notePeerLocked takes the description of a peer, unless its name belongs to another store.
 func (t *Table) notePeerLocked(peer *Peer, p *Present) {
 	switch e := t.nodes[peer.Name]; {

@@ -62,7 +62,8 @@ func (t *Table) olderNodes(q consumequeue.Named, logMin int64, p Present) (all [
 	}
 	for _, peer := range p.Peers {
 		e := t.nodes[peer.Name]
-		isListed := e != nil && e.IsStore(peer.ID) && (t.countsLocked(e, &p) || e.Standing == GivenUp && !peer.IsConnected)
+		isKnown := e != nil && e.IsStore(peer.ID)
+		isListed := isKnown && (t.countsLocked(e, &p) || e.Standing == GivenUp && !peer.IsConnected)
 		if peer.Serves && peer.Start < logMin && !isListed {
 			all = append(all, Older{Description: peer.Description, IsConnected: peer.IsConnected})
 		}
@@ -83,7 +84,11 @@ func (t *Table) olderNodes(q consumequeue.Named, logMin int64, p Present) (all [
 // olderLocked describes the node of an entry.
 func (t *Table) olderLocked(e *entry, p *Present) Older {
 	o := Older{Description: e.Description, IsSource: e.Standing == Source, IsConnected: p.peerOf(e).IsConnected}
-	o.HasLostName = !o.IsConnected && (p.peer(e.Name).IsConnected || e.Name == t.self)
+	if e.Name == t.self {
+		o.HasLostName = !t.isSelfLocked(e)
+	} else {
+		o.HasLostName = !o.IsConnected && p.peer(e.Name).IsConnected
+	}
 	return o
 }
 
