@@ -5,8 +5,6 @@ package sim_test
 import (
 	"slices"
 	"strings"
-
-	"github.com/warmlog/warmlog"
 )
 
 // knownFault is a fault of the product that needs a new design. The simulation counts it, and does not fail.
@@ -19,30 +17,6 @@ type knownFault struct {
 }
 
 var knownFaults = []knownFault{
-	{
-		// A node gives a corrupt record up while the nodes that have it are away, and none of them is a source. If that
-		// is a record of the journal, messages are repeated or lost, and only the log of the node still says so after a
-		// restart.
-		name: "corrupt-at-one-node",
-		explains: func(r *run, v violation) bool {
-			hasLostWork := strings.Contains(r.trace.String()[r.round.traceFrom:], "name="+warmlog.WorkLost)
-			ofJournal := []string{"arrives", "cancels", "finishes", "keeps-jobs", "no-fault", "once"}
-			needsJournal := slices.Contains(ofJournal, v.rule)
-			isGivenUp := v.rule == "skips-corrupt" || hasLostWork && needsJournal
-			return isGivenUp && r.round.isStorm && r.round.hasCorruption
-		},
-	},
-	{
-		// A slave supplies records only while it follows. A source without limits whose disk is full loses its
-		// connection with each record. So readers of its older messages wait until the operator frees space.
-		name: "full-source",
-		explains: func(r *run, v violation) bool {
-			leader, needsReaders := r.leader(), v.rule == "trims" || v.rule == "drains"
-			return needsReaders && leader != nil && slices.ContainsFunc(r.machines, func(m *machine) bool {
-				return m.isFull && namesAbsent(m)(leader) == nil
-			})
-		},
-	},
 	{
 		// A master claims its objects only by a published head, and nothing checks them afterwards. If two masters have
 		// been apart for longer than Grace, one can delete an object, such as the original of a rewritten one, while
