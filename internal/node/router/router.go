@@ -145,9 +145,17 @@ func (r *Router) Self() Info {
 	o := &r.options
 	return Info{
 		Name: o.Name, ClientAddress: o.ClientAddress, Token: r.token,
-		Store: private.Of(r.replication).StoreID(), FormerNames: r.identity.FormerNames,
+		Store: r.storeID(), FormerNames: r.identity.FormerNames,
 		Readable: r.slaveRead.Load(), Zone: o.Zone, Reports: true, Keeps: r.isAble(), Supplies: true,
 	}
+}
+
+// storeID returns the present ID of the store. A copy of another store gets a new one when it connects.
+func (r *Router) storeID() string {
+	if r.replication == nil { // in tests of the directory
+		return ""
+	}
+	return private.Of(r.replication).StoreID()
 }
 
 // Refresh lets consumers try their slaves again whose refusals have expired. The master also learns where this log
