@@ -16,7 +16,6 @@ import (
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/parts"
-	"github.com/warmlog/warmlog/internal/store/record"
 	"github.com/warmlog/warmlog/internal/store/sources"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
@@ -281,7 +280,7 @@ func (g *Group) take(ctx context.Context, req Request, b *Batch) error {
 
 // unlessPaused drops the error of a journal that waits for the repair of a record. Workers get no messages meanwhile.
 func unlessPaused(err error) error {
-	if errors.Is(err, record.ErrAwaited) {
+	if errors.Is(err, parts.ErrAwaited) {
 		return nil
 	}
 	return err

@@ -13,7 +13,6 @@ import (
 	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/parts"
-	"github.com/warmlog/warmlog/internal/store/record"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
@@ -165,7 +164,7 @@ func (s *Scheduler) deliverTimer(st *journal.State, row journal.Row, now int64) 
 // concernsAll reports whether an error of a delivery is one of the store, under which a small write can still succeed.
 func concernsAll(err error) bool {
 	return errors.Is(err, warmlog.ErrBeyond) || errors.Is(err, warmlog.ErrBusy) || errors.Is(err, warmlog.ErrNoSpace) ||
-		errors.Is(err, record.ErrAwaited)
+		errors.Is(err, parts.ErrAwaited)
 }
 
 // deliver appends a message of a delay level, which may be nil, with the change that marks it as delivered. If that

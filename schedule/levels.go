@@ -14,7 +14,6 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/parts"
-	"github.com/warmlog/warmlog/internal/store/record"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
@@ -211,7 +210,7 @@ func (s *Scheduler) takeOriginals(ctx context.Context, l *level, take func(delay
 	end := l.next + maxRun
 	for v, err := range s.store.Messages(ctx, message.ScheduleTopic, l.queue, l.next) {
 		switch {
-		case errors.Is(err, record.ErrAwaited): // the level pauses
+		case errors.Is(err, parts.ErrAwaited): // the level pauses
 		case errors.Is(err, warmlog.ErrCorrupt):
 			err = s.skipLost(l, l.next+1, err)
 		case err == nil && v.QueueOffset() > l.next:

@@ -9,7 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/store/health"
-	"github.com/warmlog/warmlog/internal/store/record"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
@@ -66,7 +66,7 @@ func (s *State) readBody(r Row) (*message.View, error) {
 	if cause == nil {
 		return &v, nil
 	}
-	if errors.Is(cause, record.ErrAwaited) {
+	if errors.Is(cause, parts.ErrAwaited) {
 		return nil, errPaused
 	}
 	if !isUnreadable(cause) {

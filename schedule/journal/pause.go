@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/warmlog/warmlog/internal/store/parts"
-	"github.com/warmlog/warmlog/internal/store/record"
 	"github.com/warmlog/warmlog/internal/store/repair"
 )
 
@@ -13,7 +12,7 @@ import (
 // that final. So the journal pauses while another node may have the record intact: see repair.Repairer.Unasked.
 
 // errPaused is the error of all calls during that time. It is no warmlog.ErrCorrupt, for which callers give work up.
-var errPaused = fmt.Errorf("%w: a record of the journal is corrupt, and %w", parts.ErrTooFew, record.ErrAwaited)
+var errPaused = fmt.Errorf("%w: a record of the journal is corrupt, and %w", parts.ErrTooFew, parts.ErrAwaited)
 
 // awaitsNode reports whether a node that has not answered may repair a corrupt record. A gap does not tell which one
 // it needs.

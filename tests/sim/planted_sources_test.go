@@ -18,8 +18,8 @@ var sourceBugs = []planted.Bug{
 			New: `if (mayLackEnd || r.needsSnapshot && j.awaitsNode()) && !planted("journal-goes-on") {`,
 		},
 		{
-			File: "schedule/journal/attachment.go", Old: "if errors.Is(cause, record.ErrAwaited) {",
-			New: `if errors.Is(cause, record.ErrAwaited) && !planted("journal-goes-on") {`,
+			File: "schedule/journal/attachment.go", Old: "if errors.Is(cause, parts.ErrAwaited) {",
+			New: `if errors.Is(cause, parts.ErrAwaited) && !planted("journal-goes-on") {`,
 		},
 	}},
 	bug("full-slave-silent", "replication/supply.go",

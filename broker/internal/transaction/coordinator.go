@@ -38,7 +38,6 @@ import (
 	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/parts"
-	"github.com/warmlog/warmlog/internal/store/record"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
@@ -257,8 +256,8 @@ var errNoRecord = errors.New("no message")
 // forged record within a body.
 func (c *Coordinator) readRecord(ctx context.Context, topic string, offset int64) (*message.View, error) {
 	for v, err := range c.o.Store.Messages(ctx, topic, 0, offset) {
-		if errors.Is(err, record.ErrAwaited) { // no warmlog.ErrCorrupt, for which the callers give the transaction up
-			return nil, fmt.Errorf("offset %d of topic %s is corrupt, and %w", offset, topic, record.ErrAwaited)
+		if errors.Is(err, parts.ErrAwaited) { // no warmlog.ErrCorrupt, for which the callers give the transaction up
+			return nil, fmt.Errorf("offset %d of topic %s is corrupt, and %w", offset, topic, parts.ErrAwaited)
 		}
 		if err != nil || v.QueueOffset() == offset {
 			return v, err

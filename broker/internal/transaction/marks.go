@@ -9,7 +9,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/internal/base/private"
-	"github.com/warmlog/warmlog/internal/store/record"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule/journal"
@@ -79,7 +79,7 @@ func (c *Coordinator) trustedProgress(ctx context.Context, lastMark *message.Vie
 func (c *Coordinator) skipMarked(ctx context.Context, class work.Class, first int64) error {
 	var ended []int64
 	for mark, err := range c.o.Store.Messages(ctx, protocol.MarkTopic, 0, first) {
-		if errors.Is(err, warmlog.ErrCorrupt) && !errors.Is(err, record.ErrAwaited) {
+		if errors.Is(err, warmlog.ErrCorrupt) && !errors.Is(err, parts.ErrAwaited) {
 			c.o.Logger.Error("a mark is corrupt: its transactions may be checked again", "error", err)
 			continue
 		}
