@@ -46,8 +46,7 @@ var drills = []drill{
 	{"swapped-roles", drillSwappedRoles, func(r *run) bool { return !r.hasLease() }},
 	{"overtaken-consumers", drillOvertakenConsumers, func(r *run) bool { return !r.hasLease() }},
 	{"overtaken-consumers", drillOvertakenConsumers, func(r *run) bool { return !r.hasLease() }},
-	{"overtaken-consumers", drillOvertakenConsumers, func(r *run) bool { return !r.hasLease() }},
-	{"overtaken-consumers", drillOvertakenConsumers, func(r *run) bool { return !r.hasLease() }},
+	{"stale-offset", drillStaleOffset, func(r *run) bool { return !r.hasLease() && !r.limits.isSet }},
 	{"removed-node", drillRemovedNode, nil},
 	{"slow-slave", drillSlowSlave, nil},
 	{"absent-slave", drillAbsentSlave, func(r *run) bool { return !r.limits.isSet }},
@@ -71,10 +70,18 @@ var drills = []drill{
 	{"corrupt-upload", drillCorruptUpload, (*run).hasArchive},
 }
 
-func (r *run) drill() {
-	fitting := slices.DeleteFunc(slices.Clone(drills), func(d drill) bool {
-		return !r.allowsDrill(d.name) || d.fits != nil && !d.fits(r)
+// fittingDrills returns the drills that the configuration allows.
+func (r *run) fittingDrills() []drill {
+	return slices.DeleteFunc(slices.Clone(drills), func(d drill) bool {
+		return !r.allowsDrill(d.name) || d.fits != nil && !d.fits(r) || r.aim != "" && d.name != r.aim
 	})
+}
+
+func (r *run) drill() {
+	fitting := r.fittingDrills()
+	if len(fitting) == 0 {
+		r.abort("aim", "the options of this seed no longer allow the drill %s: choose another one in aims", r.aim)
+	}
 	d, slave := pick(r.plan, fitting...), r.plan.IntN(2)
 	if isOmitted(d.name) {
 		return

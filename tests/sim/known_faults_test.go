@@ -12,8 +12,6 @@ import (
 type knownFault struct {
 	name     string
 	explains func(*run, violation) bool
-	// isHarmless is set if the run can go on, because the fault breaks no further rule.
-	isHarmless bool
 }
 
 var knownFaults = []knownFault{

@@ -4,13 +4,16 @@ package sim_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/node"
 )
 
 // drillOvertakenConsumers lets a static master lose messages that consumers have read. They go on only when other
@@ -117,4 +120,32 @@ func (t *topic) monitorAt(m *machine) {
 	r.round.areClientsPaused = true
 	time.Sleep(2*time.Minute + time.Second)
 	r.round.areClientsPaused = false
+}
+
+// drillStaleOffset lets a consumer begin at a slave that lacks the last commit of its group. The master has trimmed
+// those messages since, and must not report them as lost.
+func drillStaleOffset(r *run, master, slave *machine) {
+	p, group := master.serving, newDrillGroup()
+	r.must(appendDrill(r.ctx, p.Store(), 10))
+	r.must(p.Commit(drillTopic, group, 0, 2), p.FlushOffsets(r.ctx))
+	time.Sleep(2 * time.Second) // the slaves get the offset
+	slave.setPaths(memnet.Fault{Cut: memnet.Reset})
+	r.must(r.atMaster(func(ctx context.Context, p *process) error {
+		if p.machine != master {
+			return warmlog.ErrRole
+		}
+		return errors.Join(p.Commit(drillTopic, group, 0, 8), p.Trim(ctx, drillTopic, 0, 8))
+	}))
+	var b getmessage.Batch
+	req := node.PullRequest{Topic: drillTopic, Group: group, Offset: node.Committed, MaxMessages: 2}
+	for _, at := range []*process{slave.serving, p} {
+		result, err := at.Pull(r.ctx, req, &b)
+		b.Release()
+		if r.must(err); result.Lost > 0 {
+			r.abort("false-loss", "%s reports the loss of %d consumed messages", at.name, result.Lost)
+		}
+		req.Offset, req.Mark = result.NextOffset, result.Mark
+	}
+	r.repair()
+	r.deleteDrillTopics()
 }

@@ -94,7 +94,7 @@ func TestPlantedBugsAreFound(t *testing.T) {
 			faulty := simulator{sound.program, []string{b.Switch()}}
 			var spent time.Duration
 			var isFound bool
-			faulty.runAll(t.Context(), max(*firstSeed, 1), fullSeeds, func(r result) bool {
+			faulty.runAll(t.Context(), seedsFor(b), func(r result) bool {
 				spent += r.processor
 				if !isFound && r.Broken != "" && sound.run(t.Context(), r.seed).Broken == "" {
 					isFound = true

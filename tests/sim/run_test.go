@@ -27,6 +27,7 @@ const (
 type run struct {
 	config
 	history
+	aim string // the only drill of the run; empty: any
 	// plan selects the configuration and the faults, so a seed keeps them when the code changes. Clients use the
 	// functions of package rand, which the runtime has seeded.
 	plan     *rand.Rand
@@ -89,7 +90,7 @@ func newRun(seed uint64) *run {
 		config: newConfig(plan).withSize(sizeOf(seed)), history: newHistory(), plan: plan, ctx: context.Background(),
 		network: memnet.New(latency), leases: memlease.NewServer(),
 		born: map[string]time.Time{}, mayRepeat: map[string]bool{},
-		limits: limits{own: map[*machine]warmlog.Retention{}},
+		limits: limits{own: map[*machine]warmlog.Retention{}}, aim: aims[seed],
 	}
 	if seed%archiveEvery == 0 && !isOmitted("archive") {
 		r.config = r.withArchive(plan)

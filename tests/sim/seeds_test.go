@@ -131,17 +131,17 @@ func (s simulator) run(ctx context.Context, seed uint64) result {
 }
 
 // runAll simulates seeds on all processors until take returns false. Calls of take come one by one.
-func (s simulator) runAll(ctx context.Context, first uint64, count int, take func(result) bool) {
+func (s simulator) runAll(ctx context.Context, seeds []uint64, take func(result) bool) {
 	var begun atomic.Int64
 	var workers sync.WaitGroup
 	var mu sync.Mutex
 	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
-			for i := begun.Add(1) - 1; i < int64(count); i = begun.Add(1) - 1 {
-				r := s.run(ctx, first+uint64(i))
+			for i := begun.Add(1) - 1; i < int64(len(seeds)); i = begun.Add(1) - 1 {
+				r := s.run(ctx, seeds[i])
 				mu.Lock()
 				if !take(r) {
-					begun.Store(int64(count))
+					begun.Store(int64(len(seeds)))
 				}
 				mu.Unlock()
 			}
@@ -160,21 +160,29 @@ func (r result) failure() string {
 }
 
 // chooseSeeds returns the seeds of the flags, or else the fixed ones.
-func chooseSeeds(t *testing.T) (first uint64, count int) {
+func chooseSeeds(t *testing.T) []uint64 {
 	t.Helper()
 	if *firstSeed == 0 && *seedCount == 0 {
 		long.Test(t)
-		return 1, fixedSeeds
+		return append(seedRange(1, fixedSeeds), aimedSeeds("")...)
 	}
-	return max(*firstSeed, 1), max(*seedCount, 1)
+	return seedRange(max(*firstSeed, 1), max(*seedCount, 1))
+}
+
+func seedRange(first uint64, count int) []uint64 {
+	seeds := make([]uint64, count)
+	for i := range seeds {
+		seeds[i] = first + uint64(i)
+	}
+	return seeds
 }
 
 // TestSeeds simulates the fixed seeds, or those of the flags.
 func TestSeeds(t *testing.T) {
-	first, count := chooseSeeds(t)
+	seeds := chooseSeeds(t)
 	var simulated, processor time.Duration
 	excused, checks, reached := map[string][]uint64{}, tally{}, coverage{}
-	newSimulator(t, nil).runAll(t.Context(), first, count, func(r result) bool {
+	newSimulator(t, nil).runAll(t.Context(), seeds, func(r result) bool {
 		simulated, processor = simulated+r.Simulated, processor+r.processor
 		for _, name := range r.Excused {
 			excused[name] = append(excused[name], r.seed)
@@ -191,7 +199,7 @@ func TestSeeds(t *testing.T) {
 		return true
 	})
 	t.Logf("%d seeds from %d on have simulated %v in %v of processor time; seeds with known faults: %v",
-		count, first, simulated.Round(time.Second), processor.Round(time.Second), excused)
+		len(seeds), seeds[0], simulated.Round(time.Second), processor.Round(time.Second), excused)
 	t.Logf("the checks of all seeds:\n%v", checks)
 	if *coverFile != "" {
 		if err := os.WriteFile(*coverFile, reached.profile(), 0o600); err != nil {

@@ -198,9 +198,6 @@ func (t *topic) counts() map[string]int {
 	return counts
 }
 
-// acknowledge notes the result of a successful append at an unknown node. acknowledgeAt allows fewer excuses.
-func (t *topic) acknowledge(id string, result warmlog.Appended) { t.noteAppend(id, result, origin{}) }
-
 // acknowledgeAt notes an append that has just succeeded at a node. The promise holds even if the answer is lost.
 func (t *topic) acknowledgeAt(p *process, id string, result warmlog.Appended) {
 	if !p.isDead {

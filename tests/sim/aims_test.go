@@ -1,0 +1,61 @@
+//go:build linux
+
+package sim_test
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/warmlog/warmlog/internal/testing/planted"
+)
+
+// Some drills need rare options, and each new drill changes which ones the other seeds pick. So a few fixed seeds are
+// aimed: all their drills are of one kind. They guard the repairs that only this drill can show.
+
+// aims has the drill of each aimed seed.
+var aims = map[uint64]string{
+	220: "overtaken-consumers", 364: "overtaken-consumers", 382: "overtaken-consumers", 518: "overtaken-consumers",
+	214: "lost-commits", 232: "lost-commits", 235: "lost-commits",
+	155: "without-node", 217: "without-node",
+	563: "uncopied-work",
+	116: "absent-slaves",
+	118: "absent-journal", 295: "absent-journal",
+	101: "full-source", 311: "full-source",
+	316: "unmounted-source",
+	553: "stale-offset",
+}
+
+// guards has the planted bugs that the fixed seeds must find, each with the drill that shows it. That is empty if a
+// feature does.
+var guards = map[string]string{
+	"not-sent-back": "overtaken-consumers", "monitor-validates": "overtaken-consumers",
+	"mark-without-epoch": "overtaken-consumers", "unknown-mark-served": "overtaken-consumers",
+	"outdated-commit-counts": "overtaken-consumers", "epoch-outlasts-power-cut": "overtaken-consumers",
+	"reset-reported-once": "", "mark-without-reset": "", "consumed-is-lost": "stale-offset",
+
+	"absent-slave-ignored": "absent-slaves", "slave-never-given-up": "absent-slaves",
+	"journal-goes-on": "absent-journal", "full-slave-silent": "full-source", "name-is-source": "unmounted-source",
+
+	"records-not-carried": "without-node", "tombstones-expire-without-node": "without-node",
+	"uncopied-work-goes": "uncopied-work", "size-waits-for-slave": "uncopied-work",
+	"repeats-hidden": "lost-commits", "repeats-trimmed": "lost-commits",
+	"fail-over-loses-no-commit": "lost-commits", "raise-outruns-offsets": "lost-commits",
+}
+
+// aimedSeeds returns the seeds that are aimed at a drill, or all of them if its name is empty.
+func aimedSeeds(drill string) []uint64 {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(aims)), func(seed uint64) bool {
+		return drill != "" && aims[seed] != drill
+	})
+}
+
+// seedsFor returns the seeds in which a planted bug must be found, the likeliest first.
+func seedsFor(b planted.Bug) []uint64 {
+	switch drill, isGuarded := guards[b.Name]; {
+	case !isGuarded || *firstSeed > 0:
+		return seedRange(max(*firstSeed, 1), fullSeeds)
+	case drill != "":
+		return append(aimedSeeds(drill), seedRange(1, fixedSeeds)...)
+	}
+	return append(seedRange(1, fixedSeeds), aimedSeeds("")...)
+}
