@@ -278,7 +278,7 @@ func (g *Group) take(ctx context.Context, req Request, b *Batch) error {
 	return unlessPaused(err)
 }
 
-// unlessPaused drops the error of a journal that waits for the repair of a record. Workers get no messages meanwhile.
+// unlessPaused drops the error of a journal that waits for the repair of a record. Workers then get no messages.
 func unlessPaused(err error) error {
 	if errors.Is(err, parts.ErrAwaited) {
 		return nil
