@@ -136,6 +136,7 @@ func (t *topic) replay() {
 				return err
 			}
 			m := placedOf(v)
+			t.noteGrouplessRead(m.place)
 			if t.seeAt(p, v); m.offset > next {
 				t.checkRemoval(p, place{queue, m.offset - 1})
 			}

@@ -178,6 +178,16 @@ func (c *puller) noteLimits(p *process, first int64, result node.PullResult) {
 	}
 }
 
+// noteGrouplessRead excuses a place for the groups without marks that may have been moved. A node can take the reader
+// for their consumer, and then accepts a late commit: see docs/guarantees.md.
+func (t *topic) noteGrouplessRead(at place) {
+	for _, g := range t.readers {
+		if g.lacksMarks && (t.r.mayLose(time.Now()) || g.sinceReset != nil && !g.sinceReset.isFollowed) {
+			g.unprotected[at] = true
+		}
+	}
+}
+
 // checkPrevious checks that the group has got the message that a node has before a place, if its record lies below a
 // physical offset. It finds a skip at once, also one that a later repetition would hide.
 func (c *puller) checkPrevious(p *process, rule string, next place, below int64) {

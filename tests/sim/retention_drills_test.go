@@ -71,6 +71,7 @@ func (r *run) deleteDrillTopics() {
 	r.must(r.atMaster(func(ctx context.Context, p *process) error {
 		return errors.Join(p.DeleteTopic(ctx, drillTopic), p.DeleteTopic(ctx, drillFiller))
 	}))
+	r.pauseClients() // or the log may never be synced up to its end
 	r.awaitCopies()
 	r.await(r.running, goal{name: "syncs", check: hasSynced})
 }
