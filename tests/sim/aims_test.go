@@ -20,7 +20,7 @@ var aims = map[uint64]string{
 	563: "uncopied-work",
 	116: "absent-slaves",
 	118: "absent-journal", 295: "absent-journal",
-	101: "full-source", 311: "full-source",
+	304: "full-source", 371: "full-source",
 	316: "unmounted-source",
 	553: "stale-offset",
 }

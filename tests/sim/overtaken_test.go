@@ -41,7 +41,11 @@ func drillOvertakenConsumers(r *run, master, slave *machine) {
 		t.monitorAt(next)
 	}
 	r.round.areConsumersStopped = false
-	time.Sleep(6 * time.Second)
+	for range 6 { // a replaced master that still runs stays ahead
+		t.putAt(master, 7)
+		t.putAt(next, 3)
+		time.Sleep(time.Second)
+	}
 }
 
 // overtakenTopic returns the topic of the drill. The first call adds it, with groups that all nodes know.

@@ -75,6 +75,8 @@ type puller struct {
 	next     node.PullRequest
 	held     []answer // not committed yet, the oldest first
 	hasBegun bool
+	// last is the newest answer, and beforeReset the newest one from before a reset. Both can be nil.
+	last, beforeReset *answer
 	// epoch is the highest one in which it has got an answer, and offset is where that answer has left it.
 	epoch, offset int64
 }
@@ -85,19 +87,35 @@ type answer struct {
 	reset *sinceReset // the last one of the group before the result
 }
 
-// restart forgets all that the process of the consumer knows. Its table begins with any node.
-func (c *puller) restart() {
+// restart forgets all that the process of the consumer knows.
+func (c *puller) restart() { c.table, c.next, c.held = shuffledTable(), c.request(c.queue), nil }
+
+// shuffledTable returns a table that begins with any node.
+func shuffledTable() *node.Table {
 	addresses := []string{"a", "b", "c"}
 	rand.Shuffle(len(addresses), func(i, j int) { addresses[i], addresses[j] = addresses[j], addresses[i] })
-	c.table, c.next, c.held = node.NewTable(addresses...), c.request(c.queue), nil
+	return node.NewTable(addresses...)
+}
+
+// stray lets the consumer restart, change its node, or repeat an old commit.
+func (c *puller) stray() {
+	switch r := c.r; {
+	case r.round.areClientsPaused:
+	case !c.isSteady && (chance(60) || r.hasBadPath && chance(8)):
+		r.log("a consumer of %s in %s/%d restarts", c.group, c.name, c.queue)
+		c.restart()
+	case !c.hasMarks:
+	case r.hasBadPath && chance(2):
+		c.table = shuffledTable()
+	case c.beforeReset != nil && chance(4): // the network has delayed it
+		_ = c.commit(*c.beforeReset)
+		c.beforeReset = nil
+	}
 }
 
 func (c *puller) step() error {
 	r := c.r
-	if !c.isSteady && !r.round.areClientsPaused && (chance(60) || r.hasBadPath && chance(8)) {
-		r.log("a consumer of %s in %s/%d restarts", c.group, c.name, c.queue)
-		c.restart()
-	}
+	c.stray()
 	result, err := c.table.PullContext(r.ctx, c.next, c.pull)
 	if err != nil {
 		return err
@@ -106,7 +124,11 @@ func (c *puller) step() error {
 	if c.hasMarks {
 		c.next.Mark = result.Mark
 	}
-	c.held = append(c.held, answer{result, c.sinceReset})
+	if c.last != nil && c.last.reset != c.sinceReset {
+		c.beforeReset = c.last
+	}
+	c.last = &answer{result, c.sinceReset}
+	c.held = append(c.held, *c.last)
 	r.dawdle(r.ctx)
 	ahead := c.ahead
 	if r.round.areClientsPaused { // the group must reach the end
