@@ -260,7 +260,8 @@ func (c *puller) commit(a answer) error {
 		if err != nil || p.isDead || offset != a.NextOffset || reset != c.sinceReset {
 			return err
 		}
-		if isTaken && c.r.judges("keeps-reset", false) && (isPending || isOutdated && c.hasMarks) && offset > reset.target {
+		mustFail := isPending || isOutdated && c.hasMarks
+		if mustFail && c.r.judges("keeps-reset", false) && offset > reset.target {
 			c.fail("keeps-reset", "%s has taken the commit of %d after the reset of %s to %d",
 				p.name, offset, c.group, reset.target)
 		}
