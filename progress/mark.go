@@ -47,7 +47,8 @@ func (c nodeTable) Pull(key positions.Key, offset int64, m positions.Claim) posi
 	defer c.mu.Unlock()
 	var absent slot
 	s, exists := c.viewLocked(k, queue, &absent)
-	next, wasMoved := offset, s.isMoved()
+	wasMoved := s.isMoved()
+	var next int64
 	if m.IsZero() {
 		next = c.resumeLocked(k, queue, offset)
 	} else {
