@@ -70,11 +70,24 @@ func resetQuestions() (s script) {
 		commit(name, 7)
 		s.ask(name+": a pull", remoting.PullMessage, aPull("pullers", "T", 0, 7)...)
 		s.ask(name+": another pull", remoting.PullMessage, aPull("pullers", "T", 0, 7)...)
+		atProgress := change(aPull("pullers", "T", 0, 0), "queueOffset", groupOffset("pullers"), "maxMsgNums", 1)
+		s.ask(name+": a pull at the progress", remoting.PullMessage, atProgress...)
 		commit(name+": then", 6)
 	}
 	s.ask("reset of an unknown group", remoting.ResetOffset, change(reset, "group", "an unknown group")...)
 	s.ask("reset of no topic", remoting.ResetOffset, change(reset, "topic", "None")...)
 	return s
+}
+
+// groupOffset stands for the offset of a group in queue 0 of the topic T.
+type groupOffset string
+
+func (group groupOffset) of(b *asked) int64 {
+	fields := []any{"consumerGroup", string(group), "topic", "T", "queueId", 0}
+	a := b.answer(&question{name: "the progress", code: remoting.QueryConsumerOffset, fields: fields})
+	offset, err := strconv.ParseInt(field(a, "offset"), 10, 64)
+	must(b, err)
+	return offset
 }
 
 // aBeat returns the heartbeat of a client with a consumer and a producer.

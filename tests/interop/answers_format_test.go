@@ -42,6 +42,11 @@ var onPurpose = map[string][]string{
 	"RocketMQ ignores missing or invalid fields": {
 		"a reset without timestamp", "a reset where timestamp is x", "no progress without consumerGroup", "an unknown client leaves without clientID", "a heartbeat of unknown", "a client without a body",
 	},
+	"a reset is reported until the consumer has read from there, because the first answer can be lost": {
+		"reset 0: []: another pull", "reset 1: [timestamp -1]: another pull",
+		"reset 2: [timestamp 1125899906842624]: another pull", "reset 3: [queueId 0 offset 4]: another pull",
+		"reset 4: [queueId 0]: another pull", "reset 7: [isForce false]: another pull",
+	},
 	"the type of a topic has a default":                              {"a topic without topicFilterType", "a topic where topicFilterType is empty"},
 	"a message may have no body":                                     {"send nothing"},
 	"readers before 5.0 lose a property with a separator":            {"send a property with a separator"},
