@@ -36,9 +36,14 @@ var table = []struct {
 	// An offset is taken literally after a deletion.
 	{[]reader{
 		{"Get", atStore, get}, {"Get with a filter", atStore, filteredGet}, {"Pull", atStore, pull},
-		{"PullAny", atStore, pullAny}, {"Node.Pull", atNode, nodePull}, {"get", atTool, toolGet},
+		{"PullAny", atStore, pullAny}, {"get", atTool, toolGet},
 	}, cells{
 		deleted: "b c", cut | expired: "3 4 5 [lost 2]", hidden | intact: "1 2 3 4 5", corrupt: "1 3 4 5 [corrupt 2]",
+	}},
+	// A consumer in another process gets only the result, so that counts each message which it passes.
+	{[]reader{{"Node.Pull", atNode, nodePull}}, cells{
+		deleted: "b c", cut | expired: "3 4 5 [lost 2]", hidden | intact: "1 2 3 4 5",
+		corrupt: "1 3 4 5 [lost 1, corrupt 2]",
 	}},
 	{[]reader{{"Follow", atStore, follow}}, cells{
 		deleted: "b c", cut | expired: "3 4 5 [gone]", hidden | intact: "1 2 3 4 5", corrupt: "1 3 4 5 [corrupt 2]",
