@@ -273,7 +273,7 @@ func (s *Store) openParts(previous layout.Checkpoint) error {
 func (s *Store) openView() {
 	s.single = record.Source{
 		Log: s.log, ReadAhead: s.readAhead, LastRewind: s.dispatch.LastRewind, AwaitRepair: s.awaitRepair,
-		IsAwaited: s.isAwaited,
+		IsAwaited: func(off int64) bool { return s.repairer != nil && s.repairer.PausesWork(off) },
 	}
 	s.states = statelog.New(statelog.Options{
 		Records: &s.single, Dispatcher: s.dispatch, Logger: s.options.Logger, ReadOnly: s.readOnly,

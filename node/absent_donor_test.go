@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -333,6 +334,42 @@ func TestTimerWaitsForTheSlaveWithItsRecord(t *testing.T) {
 		time.Sleep(exchange)
 		if b := master.verified(0, 0); b.MaxOffset != 1 || master.hasLostWork() {
 			t.Errorf("%d messages are delivered: %v", b.MaxOffset, master.Store().Stats().Conditions)
+		}
+	})
+}
+
+// Retention cannot delete the segment of a timer until the journal has copied it, or given it up.
+func TestFullDiskEndsThePauseOfTheJournal(t *testing.T) {
+	bubble.Each(t, map[string]int32{"change": 0, "message": 1}, func(t *testing.T, queue int32) {
+		master := newMember(t, "a", smallSegments, manualRetention, onOwnDisk).open()
+		slave := master.newSlave("b", smallSegments).open()
+		scheduler := master.withTimer(slave)
+		slave.close()
+		storetest.Must(t, scheduler.Close())
+		master.corruptLast(warmlog.JournalTopic, queue, storetest.InBody)
+		scheduler, err := schedule.Open(master.restart().Store(), schedule.Options{})
+		storetest.Must(t, err)
+		defer scheduler.Close()
+		master.fillOther(8)
+		storetest.Must(t, master.Store().SetRetention(warmlog.Retention{MaxBytes: 2 * smallSegment}))
+		hasFreed := func() bool {
+			_, _ = master.Store().Retain(t.Context()) // it can lack space itself
+			return master.Store().Stats().Min > 0
+		}
+		if hasFreed() || master.hasLostWork() {
+			t.Fatalf("the journal does not wait: %v", master.Store().Stats().Conditions)
+		}
+
+		storetest.FillDisk(t, master.Store(), filepath.Dir(master.dir))
+		appendLarge := func() error {
+			_, err := master.Append(t.Context(), &message.Message{Topic: "other", Body: make([]byte, smallSegment/4)})
+			return err
+		}
+		waitfor.True(t, "a refusal", func() bool { return errors.Is(appendLarge(), warmlog.ErrNoSpace) })
+		waitfor.True(t, "a deletion", hasFreed)
+		waitfor.True(t, "an append", func() bool { return hasFreed() && appendLarge() == nil })
+		if !master.hasLostWork() {
+			t.Errorf("no condition reports the timer: %v", master.Store().Stats().Conditions)
 		}
 	})
 }

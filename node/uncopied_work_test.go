@@ -10,7 +10,6 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
-	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule"
 )
 
@@ -24,7 +23,7 @@ func (m *member) withTimer(slaves ...*member) *schedule.Scheduler {
 	m.t.Helper()
 	scheduler, _ := m.openWorkers()
 	m.t.Cleanup(func() { _ = scheduler.Close() })
-	_, err := scheduler.At(m.t.Context(), &message.Message{Topic: topic}, time.Now().Add(timerDelay))
+	_, err := scheduler.At(m.t.Context(), storetest.Message(topic, 0, 0, 100), time.Now().Add(timerDelay))
 	storetest.Must(m.t, err)
 	m.fillOther(1)
 	m.pad(2 << 10)

@@ -9,14 +9,14 @@ import (
 )
 
 // A master that goes on without a record of the journal repeats messages or loses them, and its next snapshot makes
-// that final. So the journal pauses while another node may have the record intact: see repair.Repairer.Unasked.
+// that final. So the journal pauses while another node may have the record intact: see repair.Repairer.PausesWork.
 
 // errPaused is the error of all calls during that time. It is no warmlog.ErrCorrupt, for which callers give work up.
 var errPaused = fmt.Errorf("%w: a record of the journal is corrupt, and %w", parts.ErrTooFew, parts.ErrAwaited)
 
 // awaitsNode reports whether a node that has not answered may repair a corrupt record. A gap does not tell which one
 // it needs.
-func (j *Journal) awaitsNode() bool { return len(j.parts.Repair.Unasked(repair.Anywhere)) > 0 }
+func (j *Journal) awaitsNode() bool { return j.parts.Repair.PausesWork(repair.Anywhere) }
 
 // replayWhole is the replay of a master. It fails with errPaused instead of leaving out a record that may be repaired.
 func (j *Journal) replayWhole(ctx context.Context, term int64) (*replay, error) {

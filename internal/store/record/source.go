@@ -28,7 +28,7 @@ type Source struct {
 	LastRewind func() *rewinds.Rewind
 	// AwaitRepair waits for the repair of the record at a physical offset, and reports whether to read it once more.
 	AwaitRepair func(ctx context.Context, off int64) (again bool, err error)
-	// IsAwaited reports whether a node that has not answered may still repair that record. It may be nil.
+	// IsAwaited reports whether accepted work waits for a node that may still repair that record. It may be nil.
 	IsAwaited func(off int64) bool
 }
 

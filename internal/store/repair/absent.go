@@ -39,7 +39,7 @@ func (r *Repairer) Exempt(name string) (end func()) {
 }
 
 // Unasked returns the nodes that may have a corrupt record intact, and have not answered for it. While there is one, a
-// consumer must not skip the record, and accepted work must not be given up.
+// consumer must not skip the record.
 //
 // The entry of a lost message can refer to the record of its neighbour. So an offset in no listed range, such as
 // [Anywhere], stands for all of them.
@@ -58,6 +58,12 @@ func (r *Repairer) Unasked(off int64) (all []sources.Older) {
 	return all
 }
 
+// PausesWork reports whether accepted work waits for a node in Unasked, instead of being given up. Such work keeps its
+// segments, so it does not wait while the store refuses appends for lack of space.
+func (r *Repairer) PausesWork(off int64) bool {
+	return len(r.Unasked(off)) > 0 && !r.o.Health.RefusesForSpace()
+}
+
 // MessagesAwaiting returns the corrupt messages for which the node with a name has not answered.
 func (r *Repairer) MessagesAwaiting(ctx context.Context, name string) (all []corrupt.Messages) {
 	for _, listed := range r.list.All() {
@@ -68,11 +74,11 @@ func (r *Repairer) MessagesAwaiting(ctx context.Context, name string) (all []cor
 	return all
 }
 
-// AwaitsUnknown reports whether a node may still repair a record from a physical offset on that no queue has. That is
-// the last record of its queue, if its head was corrupt before its entry was on disk.
+// AwaitsUnknown is PausesWork for the records from a physical offset on that no queue has. Such a record is the last
+// one of its queue, whose head was corrupt before its entry was on disk.
 func (r *Repairer) AwaitsUnknown(ctx context.Context, from int64) bool {
 	return slices.ContainsFunc(r.list.All(), func(listed corrupt.Range) bool {
-		return listed.From >= from && len(r.Unasked(listed.From)) > 0 &&
+		return listed.From >= from && r.PausesWork(listed.From) &&
 			len(r.o.Dispatcher.MessagesIn(ctx, listed.From, listed.To, 1)) == 0
 	})
 }
