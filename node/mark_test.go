@@ -73,6 +73,23 @@ func separate(master, slave *member) (join func()) {
 	return func() { master.machine.SetFault(slave.machine, memnet.Fault{}) }
 }
 
+const noOffset = -1
+
+// openSeparated returns a pair whose nodes are cut off from each other. Both have some messages, and the offset of the
+// group unless that is noOffset.
+func openSeparated(t *testing.T, kept int, committed int64, settings ...setting) (master, slave *member) {
+	t.Helper()
+	master, slave = openPair(t, settings...)
+	master.put(0, "kept", kept)
+	slave.follows(master)
+	if committed != noOffset {
+		master.commit(committed)
+		slave.hasOffset(committed)
+	}
+	separate(master, slave)
+	return master, slave
+}
+
 func (m *member) takeOver() {
 	m.t.Helper()
 	storetest.Must(m.t, m.Promote(m.t.Context(), true))
@@ -112,12 +129,7 @@ var outdating = map[string]func(t *testing.T) (master *member, last pulled, to i
 		return m, last, 0
 	},
 	"fail-over": func(t *testing.T) (*member, pulled, int64) {
-		a, b := openPair(t)
-		a.put(0, "kept", 2)
-		a.commit(2)
-		b.follows(a)
-		b.hasOffset(2)
-		separate(a, b)
+		a, b := openSeparated(t, 2, 2)
 		a.put(0, "lost", 6)
 		last := a.pullTo(8)
 		b.takeOver()
@@ -125,10 +137,7 @@ var outdating = map[string]func(t *testing.T) (master *member, last pulled, to i
 		return b, last, 2
 	},
 	"fail-over that loses the group": func(t *testing.T) (*member, pulled, int64) {
-		a, b := openPair(t)
-		a.put(0, "kept", 2)
-		b.follows(a)
-		separate(a, b)
+		a, b := openSeparated(t, 2, noOffset)
 		a.put(0, "lost", 6)
 		last := a.pullTo(8)
 		b.takeOver()
@@ -136,12 +145,7 @@ var outdating = map[string]func(t *testing.T) (master *member, last pulled, to i
 		return b, last, 2
 	},
 	"fail-over that loses a deletion": func(t *testing.T) (*member, pulled, int64) {
-		a, b := openPair(t)
-		a.put(0, "kept", 12)
-		a.commit(2)
-		b.follows(a)
-		b.hasOffset(2)
-		separate(a, b)
+		a, b := openSeparated(t, 12, 2)
 		storetest.Must(t, a.Store().DeleteQueue(t.Context(), topic, 0))
 		a.put(0, "lost", 8)
 		last := a.pullTo(8)
@@ -202,10 +206,7 @@ func TestOutdatedMarkMovesEachPullAndFailsItsCommit(t *testing.T) {
 
 func TestMarkOfAReaderWithoutAGroupFollowsAFailOverAndADeletion(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
-		a, b := openPair(t, smallSegments, manualRetention)
-		a.put(0, "kept", 2)
-		b.follows(a)
-		separate(a, b)
+		a, b := openSeparated(t, 2, noOffset, smallSegments, manualRetention)
 		a.put(0, "lost", 6)
 		last := a.mustPull(node.PullRequest{Topic: topic})
 		expect := func(to int64) {
@@ -289,12 +290,7 @@ func TestSlaveThatLacksAResetDoesNotUndoIt(t *testing.T) {
 
 func TestReplacedMasterRefusesTheMarksOfItsSuccessor(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
-		a, b := openPair(t)
-		a.put(0, "kept", 2)
-		a.commit(1)
-		b.follows(a)
-		b.hasOffset(1)
-		separate(a, b)
+		a, b := openSeparated(t, 2, 1)
 		a.put(0, "lost", 10)
 		b.takeOver()
 		b.put(0, "new", 3)
@@ -408,12 +404,7 @@ func TestLongPollWithAMarkEndsWithAResetOrTheNextMessage(t *testing.T) {
 // The commit of a pull without records has no Last, so only its mark shows that it has passed other messages.
 func TestResultsWithAnOutdatedMarkAreRefused(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
-		a, b := openPair(t)
-		a.put(0, "kept", 2)
-		a.commit(2)
-		b.follows(a)
-		b.hasOffset(2)
-		separate(a, b)
+		a, b := openSeparated(t, 2, 2)
 		a.put(0, "lost", 6)
 		filter := getmessage.NewTagFilter("new", true)
 		last := a.mustPull(node.PullRequest{Topic: topic, Group: group, Offset: node.Committed, Filter: filter})
@@ -426,10 +417,7 @@ func TestResultsWithAnOutdatedMarkAreRefused(t *testing.T) {
 
 func TestGroupThatAFailOverHasLostReturnsToWhereItsConsumerBegan(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
-		a, b := openPair(t)
-		a.put(0, "kept", 12)
-		b.follows(a)
-		separate(a, b)
+		a, b := openSeparated(t, 12, noOffset)
 		a.commit(3)
 		first := a.pullTo(6)
 		storetest.Must(t, a.putResults(&first.Commit, "lost"))
