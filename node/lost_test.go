@@ -59,6 +59,19 @@ func TestPullReportsOnlyTheLossOfMessagesThatTheGroupMayNeed(t *testing.T) {
 	})
 }
 
+func TestConsumerThatBeginsAtAnOldOffsetDoesNotMoveItsGroupBack(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		master, slave := openSeparated(t, 70, 10)
+		storetest.Must(t, master.commitMarked(master.pullTo(40)))
+		storetest.Must(t, master.Trim(t.Context(), topic, 0, 40))
+		stale := slave.pullTo(20)
+		storetest.Must(t, master.commitMarked(stale))
+		if p := master.moves(stale, 40); p.Lost != 0 || master.offset() != 40 {
+			t.Errorf("the group is at %d, and the pull gets %+v", master.offset(), p)
+		}
+	})
+}
+
 func TestLoneMasterReportsNoCommittedMessageAsLost(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		m := newMember(t, "a", trimsConsumed).open()

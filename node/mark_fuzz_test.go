@@ -52,7 +52,7 @@ func TestMistypedMarkIsInvalid(t *testing.T) {
 func FuzzMarkText(f *testing.F) {
 	const most = math.MaxInt64
 	longest := positions.Mark{
-		Reader: 1, Offset: most, Epoch: most, Physical: most, Generation: most, Stamp: most, Origin: most,
+		Reader: 1, Offset: most, Epoch: most, Physical: most, Generation: most, Stamp: most, Origin: most, IsSeek: true,
 	}
 	for _, seed := range []positions.Mark{{}, {Reader: 1, Offset: 5, Epoch: 1}, longest} {
 		text := seed.AppendText(nil)
@@ -107,6 +107,7 @@ func FuzzForgedMark(f *testing.F) {
 		forged := positions.Sealed(step().Mark).Open()
 		forged.Offset, forged.Epoch, forged.Physical = offset&most, epoch&most, physical&most
 		forged.Generation, forged.Stamp, forged.Origin = generation&most, stamp&most, origin&most
+		forged.IsSeek = origin < 0
 		if !hasEpochID {
 			forged.EpochID++
 		}

@@ -61,7 +61,8 @@ func checkPosition(p offsets.Position, offset int64) error {
 
 // CommitMarked stores that a group has consumed all messages of a queue below an offset. That is the NextOffset of a
 // pull, or a lower one after a part of its records, and mark is the Mark of that pull. Commit at the node that has
-// answered it. A lower offset than before moves the group back.
+// answered it. A lower offset than that of the group moves the group back only after a seek, that is, if the consumer
+// has pulled at an offset without a mark for it. So a late commit does no harm.
 //
 // The commit is in memory when the call returns: see [Node.FlushOffsets]. In a topic of Retention.TrimConsumed, the
 // first commit of a group and a lower one wait for up to 3 s until they are durable. To commit together with the

@@ -207,6 +207,8 @@ func (n *Node) markOf(r *PullRequest, p *pull) warmlog.Mark {
 		if mark.IsZero() {
 			mark.Reader = r.position().Hash()
 		}
+		_, given := r.place()
+		mark.IsSeek = given.IsSeek || given.IsZero() && r.Offset != Committed
 		n.offsets.Complete(&mark, p.result.NextOffset, p.end)
 	}
 	return warmlog.Mark(positions.Seal(mark))

@@ -106,6 +106,10 @@ func (c nodeTable) CommitMarked(key positions.Key, m positions.Claim, mayAdd boo
 	switch {
 	case exists && m.Offset == s.offset: // it may be the commit of a move, after which the consumer has read nothing
 		return positions.Taken, m.Offset
+	case exists && m.Offset < s.offset && !m.IsSeek && m.Stamp <= s.stamp:
+		// The commit is late, or its consumer has begun at a slave with an old offset. Going back would repeat
+		// messages, and report the trimmed ones as lost.
+		return positions.Taken, s.offset
 	case s.ignores(m.Offset):
 		next = s.at(m.Offset, c.epoch)
 	}

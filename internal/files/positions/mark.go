@@ -30,6 +30,8 @@ type Mark struct {
 	// Origin is the lowest offset at which the consumer has been since its first mark. A group that a fail-over has
 	// lost begins there again.
 	Origin int64
+	// IsSeek is set if the consumer has chosen an offset by itself. Only then do its commits move its group back.
+	IsSeek bool
 }
 
 // Unbounded is the Physical of a mark whose messages can lie anywhere in its epoch.
@@ -61,6 +63,7 @@ func (s Sealed) Open() Mark { return s.mark }
 //
 //	1 byte     markVersion
 //	2 × 8      Reader and EpochID, little endian
+//	1 byte     1 for IsSeek, or 0
 //	5 varints  Epoch, Physical, Generation, Stamp and Origin
 //	4 bytes    CRC-32 of the offset's text and the bytes above, so that a mistyped mark is no other valid one
 const (
@@ -85,6 +88,9 @@ func (m *Mark) AppendText(text []byte) []byte {
 	b := append(make([]byte, 0, maxMarkText), markVersion)
 	b = binary.LittleEndian.AppendUint64(b, m.Reader)
 	b = binary.LittleEndian.AppendUint64(b, m.EpochID)
+	if b = append(b, 0); m.IsSeek {
+		b[len(b)-1] = 1
+	}
 	for _, number := range m.varints() {
 		b = binary.AppendUvarint(b, uint64(*number))
 	}
@@ -103,7 +109,7 @@ func ParseMark(text []byte) (m Mark, err error) {
 	}
 	offset, rest, _ := strings.Cut(string(text), ".")
 	b, err := base64.RawURLEncoding.DecodeString(rest)
-	const fixed = 1 + 8 + 8
+	const fixed = 1 + 8 + 8 + 1
 	if err != nil || len(b) < fixed+crc32.Size {
 		return m, errMalformedMark
 	}
@@ -114,7 +120,7 @@ func ParseMark(text []byte) (m Mark, err error) {
 	number, _ := strconv.ParseUint(offset, 10, 63)
 	m.Offset = int64(number)
 	m.Reader, m.EpochID = binary.LittleEndian.Uint64(b[1:]), binary.LittleEndian.Uint64(b[9:])
-	b = b[fixed:]
+	m.IsSeek, b = b[fixed-1] == 1, b[fixed:]
 	for _, field := range m.varints() {
 		number, n := binary.Uvarint(b)
 		*field, b = int64(number&math.MaxInt64), b[max(n, 0):]

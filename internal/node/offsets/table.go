@@ -217,7 +217,7 @@ func (t *Table) commit(p Position, offset int64, claim *positions.Claim) error {
 		}
 		outcome, at = try(true)
 	}
-	if isSetback && outcome == positions.Taken {
+	if isSetback && outcome == positions.Taken && at == offset {
 		t.secure(t.ctx, p)
 	}
 	return cmp.Or(t.checkOpen(), refusalOf(outcome, p, offset, at)) // a commit that returns nil precedes Close's save
