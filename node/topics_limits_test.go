@@ -269,6 +269,35 @@ func TestAgeOfTheCatalogueOutlastsNewLimitsOfTheStore(t *testing.T) {
 	})
 }
 
+// The long-lived topic keeps the segments of the master, so the other one can expire only by a trim.
+func TestLongLivedTopicShortensNoHistoryOfASource(t *testing.T) {
+	aged := func(age time.Duration) setting {
+		return func(m *member) { m.options.Store.Retention = warmlog.Retention{MaxAge: age, Interval: forever} }
+	}
+	type test struct {
+		age   time.Duration // of the slave
+		first int64         // after five minutes
+	}
+	tests := map[string]test{"no age": {0, 0}, "longer age": {4 * time.Minute, 10}}
+	bubble.Each(t, tests, func(t *testing.T, test test) {
+		master := newMember(t, "a", smallSegments, aged(time.Minute)).open()
+		source := master.newSlave("b", smallSegments, aged(test.age)).open()
+		source.supplies(master)
+		master.create(node.Topic{Name: "other", MaxAge: node.Forever})
+		master.put(0, "old", 10)
+		master.fillOther(2)
+		for _, step := range []struct {
+			wait  time.Duration
+			first int64
+		}{{3 * time.Minute, 0}, {2 * time.Minute, test.first}} {
+			time.Sleep(step.wait)
+			master.retains()
+			source.follows(master)
+			source.holds(step.first, 10)
+		}
+	})
+}
+
 // Retention calls the user before a removal. A change in that moment must stop what it would keep, and nothing else.
 func TestChangeOfATopicStopsOnlyTheRemovalsThatItConcerns(t *testing.T) {
 	type test struct {

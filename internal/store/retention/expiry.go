@@ -15,12 +15,16 @@ import (
 // ownAge returns the age of a topic that has one of its own, or 0.
 func (r *run) ownAge(topic string) time.Duration { return r.applied.TopicMaxAge[topic] }
 
-// storeAge returns MaxAge for a topic without an age of its own, or 0.
-func (r *run) storeAge(topic string) time.Duration {
-	if _, hasOwn := r.applied.TopicMaxAge[topic]; hasOwn {
-		return 0
-	}
-	return r.applied.MaxAge
+// expireOthers is expireQueues for the topics without an age of their own. A trim record removes messages at all nodes,
+// so it waits until they also exceed the ages of the sources.
+func (r *run) expireOthers(ctx context.Context) error {
+	age := r.options.Queues.Sources().LongestAge(r.applied.MaxAge)
+	return r.expireQueues(ctx, func(topic string) time.Duration {
+		if _, hasOwn := r.applied.TopicMaxAge[topic]; hasOwn {
+			return 0
+		}
+		return age
+	})
 }
 
 // expireQueues raises the trim points of a master's queues past the messages that exceed their age. ageOf returns that

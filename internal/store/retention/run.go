@@ -200,7 +200,7 @@ func (r *run) finishTrims(ctx context.Context, hasFreed bool) error {
 	}
 	// The other topics cannot wait for their segment, unless they live on in the archive.
 	if r.kept != nil && r.kept.isOutlived() && !r.archive.IsUsed {
-		r.queuesErr = cmp.Or(r.expireQueues(ctx, r.storeAge), r.queuesErr)
+		r.queuesErr = cmp.Or(r.expireOthers(ctx), r.queuesErr)
 	}
 	r.heads.forgetEnded()
 	r.meters.forgetEnded()

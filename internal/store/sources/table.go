@@ -324,6 +324,23 @@ func (t *Table) IsKeptElsewhere(from, to int64) bool {
 	return false
 }
 
+// LongestAge returns the longest of an age and those of the other sources, or 0 if one of them has no known limit.
+func (t *Table) LongestAge(age time.Duration) time.Duration {
+	p := t.present()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, e := range t.nodes {
+		if !t.countsLocked(e, &p) {
+			continue
+		}
+		if !e.HasLimits || e.Limits.Age == 0 {
+			return 0
+		}
+		age = max(age, e.Limits.Age)
+	}
+	return age
+}
+
 // countsLocked reports whether a node is a source whose messages the readers of this one can get.
 func (t *Table) countsLocked(e *entry, p *Present) bool {
 	return e.Standing == Source && e.Supplies && !t.isSelfLocked(e) && !p.IsAlone && !p.IsUnreplicated
