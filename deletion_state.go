@@ -84,12 +84,17 @@ func (s *Store) syncDeletions(to int64) error {
 	return s.appender.Commit(context.Background(), to)
 }
 
-// lacksItsNode is tombstone.Options.AreNeeded. It reports whether a node has left offsets, and is not open. That node
-// needs the tombstones, or its groups would continue a topic that was created again at the offsets of the deleted one.
-func (s *Store) lacksItsNode() bool {
-	if s.groups != nil {
-		return false
+// needsTombstones returns tombstone.Options.AreNeeded. The offsets of a node need the tombstones until they are saved,
+// or its groups would continue a topic that was created again at the offsets of the deleted one.
+func (s *Store) needsTombstones() func() bool {
+	if s.groups == nil {
+		return sync.OnceValue(s.hasOffsetsOfNode)
 	}
+	return func() bool { return s.states == nil || !s.states.IsSaved(work.OffsetQueue) }
+}
+
+// hasOffsetsOfNode reports whether a node has left offsets.
+func (s *Store) hasOffsetsOfNode() bool {
 	if _, err := os.Stat(s.paths.Carried(work.OffsetQueue)); err == nil {
 		return true
 	}

@@ -9,7 +9,6 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"sync"
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
@@ -228,7 +227,7 @@ func (s *Store) openParts(previous layout.Checkpoint) error {
 	var err error
 	s.tombstones, err = tombstone.Open(tombstone.Options{
 		Paths: s.paths, Reserve: s.reserve, Sync: s.syncDeletions, ReadOnly: o.ReadOnly,
-		AreNeeded: sync.OnceValue(s.lacksItsNode),
+		AreNeeded: s.needsTombstones(),
 	})
 	if err != nil {
 		return err

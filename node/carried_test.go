@@ -214,13 +214,24 @@ func TestFailingSaveKeepsASegmentUnlessItsSpaceIsNeeded(t *testing.T) {
 	})
 }
 
-func TestNodeLearnsOfADeletionWhoseRecordHasExpiredWithoutIt(t *testing.T) {
-	bubble.Run(t, func(t *testing.T) {
+func TestNodeLearnsOfADeletionWhoseRecordHasExpired(t *testing.T) {
+	bubble.Each(t, map[string]func(*member, func(*warmlog.Store)){
+		"without the node": func(m *member, use func(*warmlog.Store)) { m.withoutNode(twoSegments, use) },
+		"while it cannot save": func(m *member, use func(*warmlog.Store)) {
+			config := layout.Store(m.dir).Config()
+			m.open()
+			storetest.Must(m.t, errors.Join(os.Rename(config, config+".away"), os.WriteFile(config, nil, 0o600)))
+			use(m.Store())
+			m.retain(twoSegments)
+			_ = m.Close() // it cannot save
+			storetest.Must(m.t, errors.Join(os.Remove(config), os.Rename(config+".away", config)))
+		},
+	}, func(t *testing.T, run func(*member, func(*warmlog.Store))) {
 		m := newMember(t, "a", smallSegments, withoutChecks).open()
 		m.put(0, "old", 10)
 		m.commit(7)
 		m.close()
-		m.withoutNode(twoSegments, func(s *warmlog.Store) {
+		run(m, func(s *warmlog.Store) {
 			storetest.Must(t, s.DeleteTopic(t.Context(), topic))
 			for range 10 {
 				_, err := s.Append(t.Context(), &message.Message{Topic: "other", Body: make([]byte, smallSegment/3)})

@@ -71,6 +71,11 @@ func (l *Log) Save(ctx context.Context) (err error) {
 	return err
 }
 
+// IsSaved reports whether the state in a queue is open, and has been saved by its last attempt.
+func (l *Log) IsSaved(queue int32) bool {
+	return slices.ContainsFunc(l.all(), func(r *Reader) bool { return r.queue == queue && r.isSaved.Load() })
+}
+
 // Share is called before another node copies the log without some records of a queue. It reports whether a state has
 // applied them, so that the other node gets them as a document.
 func (l *Log) Share(ctx context.Context, queue int32) (isShared bool, err error) {
