@@ -14,27 +14,17 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/node"
 )
 
 // A node keeps its copy of the log while it is stopped, full, or started without its volume. These drills take the
 // only good copy away in each of these ways. No reader may skip a message then, and the master must name the node.
 
-func init() {
-	hasSource := func(r *run) bool { return r.limits.source != nil }
-	keepsAll := func(r *run) bool { return !r.limits.isSet }
-	// The master of these runs leads alone, also after a restart.
-	hasLoneTimers := func(r *run) bool { return keepsAll(r) && !r.hasLease() && r.acks == 0 && r.hasFeature("timers") }
-	features = append(features, feature{"gives-up", 1, addGivingUp})
-	drills = append(drills,
-		drill{"absent-slaves", drillAbsentSlaves, func(r *run) bool { return keepsAll(r) && !r.hasVoters }},
-		drill{"absent-journal", drillAbsentJournal, hasLoneTimers},
-		// Few runs have a source.
-		drill{"full-source", drillFullSource, hasSource},
-		drill{"full-source", drillFullSource, hasSource},
-		drill{"unmounted-source", drillUnmountedSource, func(r *run) bool { return hasSource(r) && !r.hasVoters }},
-		drill{"unmounted-source", drillUnmountedSource, func(r *run) bool { return hasSource(r) && !r.hasVoters }},
-	)
-}
+// hasLoneTimers reports whether a master with timers leads alone, also after a restart.
+func (r *run) hasLoneTimers() bool { return r.leadsAlone() && r.hasFeature("timers") }
+
+// leadsAlone reports whether the master accepts messages without its slaves, and keeps all of them.
+func (r *run) leadsAlone() bool { return !r.limits.isSet && !r.hasLease() && r.acks == 0 }
 
 // addGivingUp adds an operator who gives up the former store of a source that has got a new disk.
 func addGivingUp(r *run) {
@@ -94,6 +84,46 @@ func drillAbsentSlaves(r *run, master, slave *machine) {
 		r.abort("gives-up", "%s still waits for %s: %v", p.name, slave.name, err)
 	}
 	time.Sleep(5 * time.Second)
+}
+
+// drillLastCopy corrupts a message at the master, and keeps its slaves stopped until the operator gives them up or
+// their hour is over. Its consumer must wait until then, and then learn of the skip.
+func drillLastCopy(r *run, master, _ *machine) {
+	p, group := master.serving, newDrillGroup()
+	r.pauseClients()
+	from := p.logEnd()
+	r.must(appendDrill(r.ctx, p.Store(), 2))
+	r.awaitCopies()
+	master.corruptOneOf(func(v *message.View) bool {
+		return v.PhysicalOffset() >= from && string(v.Topic()) == drillTopic && v.QueueOffset() == 0
+	}, true)
+	for _, other := range r.except(master) {
+		other.stop()
+	}
+	if first := p.pullDrill(node.PullRequest{Group: group}); len(p.Store().Corruptions()) > 0 {
+		if first.NextOffset > 0 {
+			r.abort("keeps-messages", "%s lets a consumer skip a message that its slaves have", p.name)
+		}
+		r.loseSlaves(p)
+		if last := p.pullDrill(node.PullRequest{Group: group}); last.NextOffset != 2 || last.Lost != 1 {
+			r.abort("reports-skip", "%s waits for no slave, and answers %+v", p.name, last)
+		}
+	}
+	r.repair()
+	r.await(r.running, goal{name: "repairs", check: verify})
+	r.deleteDrillTopics()
+}
+
+// loseSlaves ends the wait of a master for its stopped slaves. An hour takes long to simulate, so it is rare.
+func (r *run) loseSlaves(master *process) {
+	if r.plan.IntN(4) == 0 {
+		r.note("an hour passes")
+		time.Sleep(time.Hour + time.Minute)
+		return
+	}
+	for _, other := range r.except(master.machine) {
+		r.must(master.giveUp(other))
+	}
 }
 
 // drillAbsentJournal restarts the master with a corrupt record of the journal, while its slaves are stopped. It must

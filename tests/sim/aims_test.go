@@ -16,13 +16,15 @@ import (
 var aims = map[uint64]string{
 	220: "overtaken-consumers", 364: "overtaken-consumers", 382: "overtaken-consumers", 518: "overtaken-consumers",
 	214: "lost-commits", 232: "lost-commits", 235: "lost-commits",
-	155: "without-node", 217: "without-node",
-	563: "uncopied-work",
+	125: "without-node", 155: "without-node", 217: "without-node",
+	283: "uncopied-work", 563: "uncopied-work",
 	116: "absent-slaves",
 	118: "absent-journal", 295: "absent-journal",
 	304: "full-source", 371: "full-source",
 	316: "unmounted-source",
 	553: "stale-offset",
+	223: "lost-results",
+	143: "last-copy",
 }
 
 // guards has the planted bugs that the fixed seeds must find, each with the drill that shows it. That is empty if a
@@ -32,13 +34,18 @@ var guards = map[string]string{
 	"mark-without-epoch": "overtaken-consumers", "unknown-mark-served": "overtaken-consumers",
 	"outdated-commit-counts": "overtaken-consumers", "epoch-outlasts-power-cut": "overtaken-consumers",
 	"reset-reported-once": "", "mark-without-reset": "", "consumed-is-lost": "stale-offset",
+	"late-commit-goes-back": "stale-offset", "results-ignore-mark": "lost-results", "group-stays-lost": "lost-results",
+	"skip-unreported": "last-copy",
 
 	"absent-slave-ignored": "absent-slaves", "slave-never-given-up": "absent-slaves",
 	"journal-goes-on": "absent-journal", "full-slave-silent": "full-source", "name-is-source": "unmounted-source",
+	"slave-awaited-for-good": "last-copy",
 
 	"records-not-carried": "without-node", "tombstones-expire-without-node": "without-node",
+	"failed-save-not-carried": "without-node", "tombstones-expire-unsaved": "without-node",
 	"uncopied-work-goes": "uncopied-work", "size-waits-for-slave": "uncopied-work",
-	"repeats-hidden": "lost-commits", "repeats-trimmed": "lost-commits",
+	"age-waits-for-good": "uncopied-work",
+	"repeats-hidden":     "lost-commits", "repeats-trimmed": "lost-commits",
 	"fail-over-loses-no-commit": "lost-commits", "raise-outruns-offsets": "lost-commits",
 }
 

@@ -43,6 +43,7 @@ var features = []feature{
 	{"seeks", 5, addSeeks},
 	{"catalogue", 2, addCatalogue},
 	{"topic-limits", 3, addTopicLimits},
+	{"gives-up", 1, addGivingUp},
 }
 
 // largeSegment takes a whole run, as the default size does. The model of power cuts is too slow for it.

@@ -68,6 +68,19 @@ var drills = []drill{
 	{"full-in-outage", drillFullInOutage, func(r *run) bool { return r.hasArchive() && r.segment < largeSegment }},
 	{"two-masters", drillTwoMasters, func(r *run) bool { return r.hasArchive() && !r.hasLease() }},
 	{"corrupt-upload", drillCorruptUpload, (*run).hasArchive},
+	{"absent-slaves", drillAbsentSlaves, func(r *run) bool { return !r.limits.isSet && !r.hasVoters }},
+	{"absent-journal", drillAbsentJournal, (*run).hasLoneTimers},
+	{"full-source", drillFullSource, func(r *run) bool { return r.limits.source != nil }},
+	{"full-source", drillFullSource, func(r *run) bool { return r.limits.source != nil }},
+	{"unmounted-source", drillUnmountedSource, func(r *run) bool { return r.limits.source != nil && !r.hasVoters }},
+	{"unmounted-source", drillUnmountedSource, func(r *run) bool { return r.limits.source != nil && !r.hasVoters }},
+	{"lost-commits", drillLostCommits, (*run).hasPlainLogs},
+	{"lost-commits", drillLostCommits, (*run).hasPlainLogs},
+	{"without-node", drillWithoutNode, (*run).fillsSegments},
+	{"uncopied-work", drillUncopiedWork, (*run).showsUncopied},
+	{"uncopied-work", drillUncopiedWork, (*run).showsUncopied},
+	{"lost-results", drillLostResults, func(r *run) bool { return !r.hasLease() && !r.limits.isSet }},
+	{"last-copy", drillLastCopy, func(r *run) bool { return r.leadsAlone() && !r.hasArchive() }},
 }
 
 // fittingDrills returns the drills that the configuration allows.

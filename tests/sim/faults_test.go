@@ -83,7 +83,7 @@ func (m *machine) damage() bool {
 	if r.round.damaged != nil && r.round.damaged != m {
 		return false
 	}
-	r.round.damaged = m
+	r.round.damaged, r.round.damagedAt = m, time.Now()
 	if r.isLone() || r.acks == 0 && r.round.isStorm {
 		r.weaken(r.round.began, "the master may be alone in its in-sync set")
 	}

@@ -33,6 +33,8 @@ type version struct {
 	period            // of the call
 	// confirmed is zero unless the call has succeeded. It may still have taken effect, but not after a later call.
 	confirmed moment
+	first     origin // the next byte of the log when the call began
+	isVoid    bool   // the group has lost it for sure
 }
 
 func (v *version) isDeletion() bool { return v.topic.Name == "" }
@@ -68,20 +70,32 @@ func addCatalogue(r *run) {
 		})
 	})
 	r.rule(func() {
+		c.judgeVersions()
 		for _, p := range r.running() {
-			c.checkList(p.name, r.topicsAt(p.Node), time.Now())
+			c.checkOutcome(p)
 		}
-		c.countVersions()
 	})
 }
 
-// countVersions adds the confirmed calls of this round to the checks of the rule "keeps-change".
-func (c *catalogue) countVersions() {
+// judgeVersions finds the confirmed calls of this round that are void, and counts the checks of "keeps-change".
+func (c *catalogue) judgeVersions() {
 	for _, versions := range c.entries {
 		for _, v := range versions {
 			if v.confirmed.After(c.r.round.began) {
-				c.r.judges("keeps-change", !c.isKept(v))
+				v.isVoid = v.confirmed.isVoid()
+				c.r.judges("keeps-change", !c.isKept(v) && !v.isVoid)
 			}
+		}
+	}
+}
+
+// checkOutcome checks the entries of a node after a round. It must show no version that is void.
+func (c *catalogue) checkOutcome(p *process) {
+	all := c.r.topicsAt(p.Node)
+	c.checkList(p.name, all, time.Now())
+	for _, t := range all {
+		if strings.HasPrefix(t.Name, entryPrefix) && c.checkEntry(p.name, t, time.Time{}).isVoid {
+			c.fail("keeps-change", t.Name, "%s has %q, whose record the log lacks", p.name, t.Metadata)
 		}
 	}
 }
@@ -104,10 +118,10 @@ func (p *process) endRead(asked time.Time) time.Time {
 
 // propose adds a version. Its Metadata has a counter of the changes and a number of its own, and its limits have that
 // number, too. So a mix of two versions is none of them.
-func (c *catalogue) propose(name string, parent *version, began time.Time) *version {
+func (c *catalogue) propose(p *process, name string, parent *version, began time.Time) *version {
 	c.made++
 	n, count := int64(c.made), 0
-	v := &version{parent: parent, period: period{from: began}}
+	v := &version{parent: parent, period: period{from: began}, first: p.next()}
 	v.topic = node.Topic{Name: name, Queues: 1 + rand.N[int32](2), MaxMessages: oneOf(0, n), MaxBytes: oneOf(0, n)}
 	v.topic.MaxAge = oneOf(0, 0, node.Forever, time.Duration(n)*time.Hour)
 	for ancestor := parent; ancestor != nil; ancestor = ancestor.parent {
@@ -125,7 +139,7 @@ func (c *catalogue) propose(name string, parent *version, began time.Time) *vers
 func (c *catalogue) end(p *process, name string, v *version, err error) {
 	v.to = time.Now()
 	if err == nil && !p.isDead {
-		v.confirmed = p.now()
+		v.confirmed = p.nowSince(v.first)
 	}
 	isRefused := errors.Is(err, node.ErrTopicExists)
 	if _, isSlave := errors.AsType[*node.NotMasterError](err); (isSlave || isRefused) && !p.isDead {
@@ -138,7 +152,7 @@ func (c *catalogue) end(p *process, name string, v *version, err error) {
 func (c *catalogue) create(name string) {
 	_ = c.r.atMaster(func(ctx context.Context, p *process) error {
 		asked := p.beginRead()
-		v := c.propose(name, nil, time.Now())
+		v := c.propose(p, name, nil, time.Now())
 		err := p.CreateTopic(ctx, v.topic)
 		c.end(p, name, v, err)
 		if c.isKept(v) {
@@ -162,7 +176,7 @@ func (c *catalogue) change(name string) {
 			if p.isDead {
 				return errDown
 			}
-			v = c.propose(name, c.checkEntry(p.name, *t, p.endRead(asked)), began)
+			v = c.propose(p, name, c.checkEntry(p.name, *t, p.endRead(asked)), began)
 			*t = v.topic
 			return nil
 		})
@@ -179,7 +193,7 @@ func (c *catalogue) change(name string) {
 
 func (c *catalogue) delete(name string) {
 	_ = c.r.atMaster(func(ctx context.Context, p *process) error {
-		v := &version{period: period{from: time.Now()}}
+		v := &version{period: period{from: time.Now()}, first: p.next()}
 		c.entries[name] = append(c.entries[name], v)
 		err := p.DeleteTopic(ctx, name)
 		c.end(p, name, v, err)
@@ -230,7 +244,7 @@ func (c *catalogue) checkAbsence(where, name string, asked time.Time) {
 // mayBeDeleted reports whether a deletion was under way since a time.
 func (c *catalogue) mayBeDeleted(name string, since time.Time) bool {
 	return slices.ContainsFunc(c.entries[name], func(v *version) bool {
-		return v.isDeletion() && (v.to.IsZero() || !v.to.Before(since))
+		return v.isDeletion() && !v.isVoid && (v.to.IsZero() || !v.to.Before(since))
 	})
 }
 

@@ -34,21 +34,24 @@ func addDeletions(r *run) {
 	}
 	r.operation(time.Second, send)
 
-	var asked time.Time // for the last deletion that has succeeded
-	var done moment
-	var lastEnded time.Time // of the last one that was tried
+	type deletion struct {
+		asked time.Time
+		done  moment
+	}
+	var confirmed []deletion // in this round
+	var lastEnded time.Time  // of the last deletion that was tried
 	r.operation(pick(r.plan, 2*time.Second, 30*time.Second), func() {
 		if chance(2) { // the deletion closely follows a message
 			go send()
 			time.Sleep(rand.N(10 * time.Millisecond))
 		}
 		began := time.Now()
-		if at := deleteTopic(t); !at.IsZero() {
-			asked, done = began, at
-		}
+		done := deleteTopic(t)
 		lastEnded = time.Now()
-		time.Sleep(500 * time.Millisecond)
-		if asked == began {
+		if !done.IsZero() {
+			confirmed = append(confirmed, deletion{began, done})
+		}
+		if time.Sleep(500 * time.Millisecond); !done.IsZero() {
 			t.compareSlaves()
 		}
 	})
@@ -56,7 +59,9 @@ func addDeletions(r *run) {
 		counts, unknown := t.counts(), t.unknown()
 		for _, id := range sortedKeys(acknowledged) {
 			at := acknowledged[id]
-			if at.Before(asked) && r.judges("deletes", !done.isSafe()) && counts[id] > 0 {
+			isLater := func(d deletion) bool { return at.Before(d.asked) }
+			isGone := slices.ContainsFunc(confirmed, func(d deletion) bool { return isLater(d) && d.done.isSafe() })
+			if slices.ContainsFunc(confirmed, isLater) && r.judges("deletes", !isGone) && counts[id] > 0 {
 				t.fail("deletes", "%s has outlasted a deletion", id)
 			}
 			isExcused := !r.isSafe(at) || counts[id] == 0 && unknown > 0
@@ -66,6 +71,7 @@ func addDeletions(r *run) {
 			}
 		}
 		clear(acknowledged)
+		confirmed = nil
 	})
 }
 

@@ -33,7 +33,7 @@ func addResets(r *run) {
 				}
 				target = max(b.first, b.end-rand.Int64N(20))
 				asked, g.maySkip[0] = time.Time{}, max(g.maySkip[0], target)
-				taken = resetAt{p.name, p.state.Epoch, r.trace.Len()}
+				taken = resetAt{p.machine, p.state.Epoch, r.trace.Len()}
 				since := &sinceReset{target: target, informed: []string{p.name}}
 				g.sinceReset = since
 				r.log("%s: %s is reset to %d", p.name, g.group, target)
@@ -47,10 +47,8 @@ func addResets(r *run) {
 			}
 		})
 		r.rule(func() {
-			// A reset is saved at one node, and reaches the others later.
-			isDamaged := r.round.damaged != nil && r.round.damaged.name == taken.node
 			if !asked.IsZero() {
-				g.checkRepeats(place{0, target}, asked, !r.isSafe(asked) || isDamaged || taken.isVoided(r))
+				g.checkRepeats(place{0, target}, asked, taken.mayBeLost(asked))
 			}
 			asked = time.Time{}
 		})
@@ -59,15 +57,19 @@ func addResets(r *run) {
 
 // resetAt is the node that has taken a reset.
 type resetAt struct {
-	node      string
+	*machine
 	epoch     int64
 	traceFrom int // the length of the trace at that time
 }
 
-// isVoided reports whether the node has started over in a later epoch. No log then has the end of the epoch in which
-// the offset was chosen, so the nodes drop the reset: see node.Node.Reset.
-func (at resetAt) isVoided(r *run) bool {
-	return r.hasStartedOver(at.node, at.traceFrom) && at.epoch < r.lastEpoch
+// mayBeLost reports whether a fault may have taken back a reset. That is saved at one node, and reaches the others
+// later. If the node starts over in a later epoch, no log has the end of the epoch in which the offset was chosen, so
+// the nodes drop the reset: see node.Node.Reset.
+func (at resetAt) mayBeLost(asked time.Time) bool {
+	r := at.r
+	isDamaged := r.round.damaged == at.machine && !r.round.damagedAt.Before(asked)
+	isDropped := r.hasStartedOver(at.name, at.traceFrom) && at.epoch < r.lastEpoch
+	return isDamaged || isDropped || !r.isSafeAt(at.machine, asked)
 }
 
 // hasStartedOver reports whether a node has begun to replace its whole log since the trace had a length.

@@ -91,13 +91,13 @@ func (all *timers) schedule() {
 	all.due[id] = time.Now().Add(delay)
 	var isFar bool // the clock was set back during a call, which may then have asked for a distant time
 	_ = all.store(id, m.UniqueKey != "", func(ctx context.Context, p *process) (bool, error) {
-		skew := p.skew
+		skew, first := p.skew, p.next()
 		handle, err := p.scheduler.At(ctx, m, p.Store().Now().Add(delay))
 		if isFar = isFar || p.skew < skew; handle != 0 && !isFar {
 			all.waiting[id] = timer{id: handle}
 		}
 		if err == nil && !isFar && !p.isDead {
-			all.accept(p, id)
+			all.accept(id, p.nowSince(first))
 			all.r.log("%s: %s waits for %v as timer %d", all.name, id, delay, handle)
 		}
 		return handle != 0, err
@@ -108,9 +108,9 @@ func (all *timers) schedule() {
 }
 
 // accept notes that a message must arrive.
-func (all *timers) accept(p *process, id string) {
+func (all *timers) accept(id string, at moment) {
 	if !all.isRenumbered {
-		all.awaited[id] = p.now()
+		all.awaited[id] = at
 	}
 }
 
@@ -123,12 +123,13 @@ func (all *timers) delay() {
 		delayed := *m
 		delayed.Properties = []message.Property{{Name: message.PropDelay, Value: fmt.Sprint(level + 1)}}
 		p.scheduler.Delay(&delayed)
+		first := p.next()
 		result, err := p.Append(ctx, &delayed)
 		if result.Size > 0 {
 			all.delayed[id] = true
 		}
 		if err == nil && !p.isDead {
-			all.accept(p, id)
+			all.accept(id, p.nowSince(first))
 			all.r.log("%s: %s waits for %v", all.name, id, delayLevels[level])
 		}
 		return result.Size > 0, err

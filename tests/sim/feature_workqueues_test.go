@@ -34,10 +34,16 @@ type workQueue struct {
 	// secured has the last step of each job that a master has made safe.
 	secured  map[placed]progress
 	takes    int              // of jobs
-	receipts []moment         // of this round
+	receipts []jobStep        // of this round
 	records  map[placed]int64 // the physical offset of each job
 	// drained are the ends of the queues before the round of the last batch. A loss may be reported only with a batch.
 	drained []int64
+}
+
+// jobStep is a receipt or an acknowledgement, with the physical offset of its job.
+type jobStep struct {
+	moment
+	record int64
 }
 
 // progress is the attempt in which a job was taken, or math.MaxInt if it was acknowledged.
@@ -223,6 +229,13 @@ func (w *workQueue) mayForget(step moment) bool {
 	return step.isLost() || step.isDiskFull && (step.reign == nil || step.reign.hasEndedFull)
 }
 
+// mayRepeat is mayForget for a job that another master has. One that was lost with its step can be repeated only by the
+// master that has taken the step, which has no excuse.
+func (w *workQueue) mayRepeat(step jobStep) bool {
+	isJobLost := step.reign != nil && step.record >= step.reign.start && origin{step.reign, step.record + 1}.isLost()
+	return w.mayForget(step.moment) && !isJobLost
+}
+
 // mayLackResult reports whether a storm may have corrupted the result of a job. A master that cannot repair it at once
 // repeats the job.
 func (w *workQueue) mayLackResult(job placed) bool {
@@ -239,11 +252,11 @@ func (w *workQueue) hasClockJumped(receipt moment) bool {
 func (w *workQueue) countChecks() {
 	for job, ack := range w.finished {
 		if !ack.Before(w.r.round.began) && !w.isMovedBack {
-			w.r.judges("finishes", w.mayForget(ack) || w.mayLackResult(job))
+			w.r.judges("finishes", w.mayRepeat(jobStep{ack, w.records[job]}) || w.mayLackResult(job))
 		}
 	}
 	for _, receipt := range w.receipts {
-		w.r.judges("invisible", w.mayForget(receipt) || w.hasClockJumped(receipt))
+		w.r.judges("invisible", w.mayRepeat(receipt) || w.hasClockJumped(receipt.moment))
 	}
 	w.receipts = nil
 }
@@ -275,7 +288,7 @@ func (w *workQueue) checkInvisible(p *process, job placed, lease group.Lease) {
 	} else if waited != 0 {
 		receipt.Time = receipt.Add(-ackWait)
 	}
-	w.invisible[job], w.receipts = receipt, append(w.receipts, receipt)
+	w.invisible[job], w.receipts = receipt, append(w.receipts, jobStep{receipt, w.records[job]})
 	if left := ackWait - time.Since(former.Time); left > latency && !w.hasClockJumped(former) && w.mustKnow(p, former) {
 		w.fail("invisible", "%s gives %s to %s again, %v early", p.name, job.id, w.group, left)
 	}

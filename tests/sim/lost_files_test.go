@@ -28,6 +28,7 @@ func drillLostFiles(r *run, master, slave *machine) {
 	r.round.hasLostMaster = r.round.hasLostMaster || m == master
 	r.note("%s loses %s", m.name, path)
 	m.loseFrom(m.process.logEnd())
+	m.process.hasLostFiles = true
 	check(os.Rename(path, aside))
 	time.Sleep(noticeTime)
 	r.checkSilence(m.process)

@@ -126,6 +126,54 @@ func (t *topic) monitorAt(m *machine) {
 	r.round.areClientsPaused = false
 }
 
+// pullDrill makes a pull in drillTopic for a consumer that needs no records.
+func (p *process) pullDrill(req node.PullRequest) node.PullResult {
+	var b getmessage.Batch
+	defer b.Release()
+	req.Topic, req.Offset, req.Stay = drillTopic, node.Committed, true
+	result, err := p.Pull(p.r.ctx, req, &b)
+	p.r.must(err)
+	return result
+}
+
+// drillLostResults lets two consumers pull at a master that is then lost, and store their results at the next one. Each
+// commit would pass messages that have no results there: the lost master had the only offset of one group, and the
+// filter of the other has passed messages whose offsets others have taken.
+func drillLostResults(r *run, master, slave *machine) {
+	p, known := master.serving, newDrillGroup()
+	unknown := known + "-unknown"
+	r.must(appendDrill(r.ctx, p.Store(), 12), p.Commit(drillTopic, known, 0, 12), p.FlushOffsets(r.ctx))
+	time.Sleep(2 * time.Second) // the slaves get the offset
+	r.weaken(r.round.began, "the master goes on alone")
+	r.round.hasLostMaster = true
+	master.setPaths(memnet.Fault{Cut: memnet.Reset})
+	master.goOnAlone()
+	defer r.deleteDrillTopics()
+	defer r.repair()
+	if appendDrill(r.ctx, p.Store(), 6) != nil {
+		return
+	}
+	r.must(p.Store().Dispatch(r.ctx), p.Commit(drillTopic, unknown, 0, 3))
+	first := p.pullDrill(node.PullRequest{Group: unknown, MaxMessages: 3})
+	passed := p.pullDrill(node.PullRequest{Group: known, Filter: getmessage.NewTagFilter("other", true)})
+	master.kill()
+	if slave.promote() != nil {
+		return
+	}
+	slave.goOnAlone()
+	if p = slave.serving; appendDrill(r.ctx, p.Store(), 10) != nil {
+		return
+	}
+	second := p.pullDrill(node.PullRequest{Group: unknown, Mark: first.Mark})
+	moved := p.pullDrill(node.PullRequest{Group: known, Mark: passed.Mark})
+	p.pullDrill(node.PullRequest{Group: known, Mark: moved.Mark})
+	for _, c := range []warmlog.Commit{second.Commit, passed.Commit} {
+		if _, err := p.Put(r.ctx, warmlog.PutOptions{Commit: &c}); c.From < c.To && err == nil {
+			r.abort("commits-read", "%s has taken the commit of %s from %d to %d", p.name, c.Group, c.From, c.To)
+		}
+	}
+}
+
 // drillStaleOffset lets a consumer begin at a slave that lacks the last commit of its group. The master has trimmed
 // those messages since, and must not report them as lost.
 func drillStaleOffset(r *run, master, slave *machine) {
@@ -140,15 +188,13 @@ func drillStaleOffset(r *run, master, slave *machine) {
 		}
 		return errors.Join(p.Commit(drillTopic, group, 0, 8), p.Trim(ctx, drillTopic, 0, 8))
 	}))
-	var b getmessage.Batch
-	req := node.PullRequest{Topic: drillTopic, Group: group, Offset: node.Committed, MaxMessages: 2}
+	req := node.PullRequest{Group: group, MaxMessages: 2}
 	for _, at := range []*process{slave.serving, p} {
-		result, err := at.Pull(r.ctx, req, &b)
-		b.Release()
-		if r.must(err); result.Lost > 0 {
+		result := at.pullDrill(req)
+		if req.Mark = result.Mark; result.Lost > 0 {
 			r.abort("false-loss", "%s reports the loss of %d consumed messages", at.name, result.Lost)
 		}
-		req.Offset, req.Mark = result.NextOffset, result.Mark
+		r.must(p.CommitMarked(drillTopic, group, 0, result.NextOffset, result.Mark))
 	}
 	r.repair()
 	r.deleteDrillTopics()

@@ -25,8 +25,14 @@ var markBugs = []planted.Bug{
 		case !isKnown ||`),
 	bug("epoch-outlasts-power-cut", "replication/internal/core/leader.go",
 		"compared && c.isLossless(&n))", `compared && (c.isLossless(&n) || planted("epoch-outlasts-power-cut")))`),
+	bug("results-ignore-mark", "internal/node/offsets/marks.go",
+		"|| m.Offset != to {", `|| m.Offset != to || planted("results-ignore-mark") {`),
+	bug("group-stays-lost", "internal/node/offsets/marks.go",
+		"|| t.contains(p) {", `|| t.contains(p) || planted("group-stays-lost") {`),
+	bug("skip-unreported", "node/poll.go",
+		"case len(b.Corrupt) > 0:", `case len(b.Corrupt) > 0 && !planted("skip-unreported"):`),
+	bug("late-commit-goes-back", "progress/mark.go",
+		"&& !m.IsSeek &&", `&& !m.IsSeek && !planted("late-commit-goes-back") &&`),
 	bug("consumed-is-lost", "internal/node/router/marks.go",
 		"if p.Mark.IsZero() && (", `if planted("consumed-is-lost") || p.Mark.IsZero() && (`),
 }
-
-func init() { bugs = append(bugs, markBugs...) }

@@ -9,11 +9,19 @@ var retentionBugs = []planted.Bug{
 	bug("records-not-carried", "internal/store/statelog/carried.go",
 		"if !isNeeded {", `if !isNeeded || planted("records-not-carried") {`),
 	bug("tombstones-expire-without-node", "deletion_state.go",
-		"if s.groups != nil {", `if s.groups != nil || planted("tombstones-expire-without-node") {`),
+		"if s.groups == nil {", `if s.groups == nil && planted("tombstones-expire-without-node") { return nil }
+		if s.groups == nil {`),
+	bug("tombstones-expire-unsaved", "deletion_state.go",
+		"!s.states.IsSaved(work.OffsetQueue)",
+		`!s.states.IsSaved(work.OffsetQueue) && !planted("tombstones-expire-unsaved")`),
 	bug("uncopied-work-goes", "internal/store/retention/plan.go",
 		"case f.journal.isUncopied &&", `case f.journal.isUncopied && !planted("uncopied-work-goes") &&`),
 	bug("size-waits-for-slave", "internal/store/retention/plan.go",
 		"return f.isTooLarge() ||", `return f.isTooLarge() && !planted("size-waits-for-slave") ||`),
+	bug("age-waits-for-good", "internal/store/retention/copies.go",
+		"< maxSlaveWait:", `< maxSlaveWait || planted("age-waits-for-good"):`),
+	bug("failed-save-not-carried", "internal/store/statelog/carried.go",
+		"return !r.isSaved.Load(), nil", `return !r.isSaved.Load() && !planted("failed-save-not-carried"), nil`),
 	bug("repeats-hidden", "get_repeats.go",
 		"if lost <= s.log.Min() {", `if lost <= s.log.Min() || planted("repeats-hidden") {`),
 	bug("repeats-trimmed", "internal/store/retention/repeats.go",
@@ -23,5 +31,3 @@ var retentionBugs = []planted.Bug{
 	bug("raise-outruns-offsets", "trim.go",
 		"if s.groups != nil && len(trimmed) > 0 {", `if len(trimmed) > 0 && !planted("raise-outruns-offsets") {`),
 }
-
-func init() { bugs = append(bugs, retentionBugs...) }

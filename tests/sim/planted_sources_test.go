@@ -12,6 +12,8 @@ var sourceBugs = []planted.Bug{
 	bug("slave-never-given-up", "internal/store/sources/table.go",
 		"if e != nil && e.Standing != GivenUp {",
 		`if e != nil && e.Standing != GivenUp && (e.Standing == Source || !planted("slave-never-given-up")) {`),
+	bug("slave-awaited-for-good", "internal/store/sources/table.go",
+		"now.Sub(e.seen) > forgetAfter {", `now.Sub(e.seen) > forgetAfter && !planted("slave-awaited-for-good") {`),
 	{Name: "journal-goes-on", Test: "TestSeeds", Program: "tests/sim", Edits: []planted.Edit{
 		{
 			File: "schedule/journal/pause.go", Old: "if mayLackEnd || r.needsSnapshot && j.awaitsNode() {",
@@ -27,5 +29,3 @@ var sourceBugs = []planted.Bug{
 	bug("name-is-source", "internal/store/sources/identity.go",
 		"|| d.ID == id }", `|| d.ID == id || planted("name-is-source") }`),
 }
-
-func init() { bugs = append(bugs, sourceBugs...) }

@@ -4,6 +4,7 @@ package sim_test
 
 import (
 	"flag"
+	"slices"
 	"testing"
 	"time"
 
@@ -21,7 +22,9 @@ func bug(name, file, old, changed string) planted.Bug {
 }
 
 // bugs are faults that releases have had. Each edit switches one repair off.
-var bugs = []planted.Bug{
+var bugs = slices.Concat(markBugs, sourceBugs, retentionBugs, otherBugs)
+
+var otherBugs = []planted.Bug{
 	bug("only-segment-stays", "internal/store/retention/roll.go",
 		"return free < bytes, err", `return free < bytes && !planted("only-segment-stays"), err`),
 	bug("slave-overtaken", "replication/retention.go",

@@ -75,7 +75,8 @@ func (t *topic) sendMessage(m *message.Message, id string) error {
 // checkVisible checks that the readers at a master find a message whose append has succeeded.
 func (t *topic) checkVisible(p *process, at place) {
 	b, err := t.boundsAt(p.Store(), at.queue)
-	if err == nil && t.r.judges("shows", p.Store().Role() != getmessage.Master) && b.end <= at.offset {
+	isExcused := p.Store().Role() != getmessage.Master || p.hasLostFiles
+	if err == nil && t.r.judges("shows", isExcused) && b.end <= at.offset {
 		t.fail("shows", "%s has acknowledged %v, but its queue ends at %d", p.name, at, b.end)
 	}
 }
@@ -115,8 +116,11 @@ func (t *topic) store(id string, hasKey bool, attempt write) error {
 		}
 		end := p.logEnd()
 		mayBeStored, err := attempt(ctx, p)
-		if a.isUncertain && (mayBeStored || p.isDead) && p.mayForgetKey(began, a.lowest) {
-			r.mayRepeat[id] = true
+		if a.isUncertain && (mayBeStored || p.isDead) {
+			r.wasRetried[id] = true
+			if p.mayForgetKey(began, a.lowest) {
+				r.mayRepeat[id] = true
+			}
 		}
 		a.note(p, end, mayBeStored, err)
 		isRefusal := err != nil && p.state.Role == node.Master && !errors.Is(err, warmlog.ErrConflict)

@@ -165,6 +165,17 @@ func (r *run) endDisputes() {
 	leader.reign.kept = math.MaxInt64
 }
 
+// lacks reports whether the present master is sure to lack the byte before an origin. Unlike isLost, it does not count
+// what an earlier master has lacked. It is for rules, which judge when all nodes follow that master.
+func (r *run) lacks(o origin) bool {
+	last := r.leader().reign
+	if o.reign == nil || last == nil || o.reign == last {
+		return false
+	}
+	end, hasEpoch := last.endOf(o.reign)
+	return hasEpoch && o.end > end || !hasEpoch && !r.isLone()
+}
+
 // closeReigns is called when all nodes have the same log on disk. No later master can change what the former ones
 // have lost.
 func (r *run) closeReigns() {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/warmlog/warmlog"
@@ -29,18 +30,9 @@ const (
 // newDrillGroup returns an unused name. A group of an earlier drill would have to follow the deletion of its topic.
 func newDrillGroup() string { return fmt.Sprint("drill-", time.Now().UnixMilli()) }
 
-func init() {
-	hasPlainLogs := func(r *run) bool { return !r.limits.isSet && !r.hasArchive() }
-	fillsSegments := func(r *run) bool { return hasPlainLogs(r) && r.segment < largeSegment }
-	showsUncopied := func(r *run) bool { return fillsSegments(r) && !r.hasLease() && r.acks == 0 }
-	drills = append(drills,
-		drill{"lost-commits", drillLostCommits, hasPlainLogs},
-		drill{"lost-commits", drillLostCommits, hasPlainLogs},
-		drill{"without-node", drillWithoutNode, fillsSegments},
-		drill{"uncopied-work", drillUncopiedWork, showsUncopied},
-		drill{"uncopied-work", drillUncopiedWork, showsUncopied},
-	)
-}
+func (r *run) hasPlainLogs() bool  { return !r.limits.isSet && !r.hasArchive() }
+func (r *run) fillsSegments() bool { return r.hasPlainLogs() && r.segment < largeSegment }
+func (r *run) showsUncopied() bool { return r.fillsSegments() && r.leadsAlone() }
 
 // must ends the run if a step of a drill has failed in a healthy group.
 func (r *run) must(errs ...error) {
@@ -123,8 +115,8 @@ func drillLostCommits(r *run, master, slave *machine) {
 	r.deleteDrillTopics()
 }
 
-// drillWithoutNode gives the files of a killed master to a plain store with a small log. In a group the other nodes
-// would make up for what that store loses, so a node alone then opens them.
+// drillWithoutNode gives the files of a killed master to a program with a small log. In a group the other nodes
+// would make up for what that program loses, so a node alone then opens them.
 func drillWithoutNode(r *run, master, _ *machine) {
 	p, dir, group := master.serving, filepath.Join(os.TempDir(), "without-node"), newDrillGroup()
 	r.must(p.CreateTopic(r.ctx, node.Topic{Name: drillTopic}), appendDrill(r.ctx, p.Store(), 10))
@@ -136,16 +128,15 @@ func drillWithoutNode(r *run, master, _ *machine) {
 
 	o, want := master.storeOptions(), int64(7)
 	o.Logger, o.Retention.MaxBytes = p.logger(), r.segment
-	s, err := warmlog.Open(dir, o)
-	r.must(err)
+	s, closeStore := r.openUnsaved(dir, o)
 	if r.plan.IntN(2) == 0 {
 		r.must(s.DeleteTopic(r.ctx, drillTopic))
 		want = 0
 	}
 	r.fillSegments(s, 3)
 	r.must(appendDrill(r.ctx, s, 10))
-	_, err = s.Retain(r.ctx)
-	r.must(err, s.Close())
+	_, err := s.Retain(r.ctx)
+	r.must(err, closeStore())
 
 	alone, err := node.Open(r.ctx, dir, node.Options{Store: master.storeOptions(), Logger: p.logger()})
 	r.must(err)
@@ -156,8 +147,29 @@ func drillWithoutNode(r *run, master, _ *machine) {
 	}
 }
 
+// openUnsaved opens a store whose offsets are not saved: it has no node, or one that cannot write its files.
+func (r *run) openUnsaved(dir string, o warmlog.Options) (_ *warmlog.Store, closeStore func() error) {
+	if r.plan.IntN(3) > 0 {
+		s, err := warmlog.Open(dir, o)
+		r.must(err)
+		return s, s.Close
+	}
+	config := layout.Store(dir).Config()
+	check(os.MkdirAll(config, 0o700))
+	o.Events.Locked = func() error { // after the files were loaded
+		return errors.Join(os.Rename(config, config+".away"), os.WriteFile(config, nil, 0o600))
+	}
+	n, err := node.Open(r.ctx, dir, node.Options{Store: o, Logger: o.Logger})
+	r.must(err)
+	r.must(n.Ready(r.ctx))
+	return n.Store(), func() error {
+		_ = n.Close() // it cannot save
+		return errors.Join(os.Remove(config), os.Rename(config+".away", config))
+	}
+}
+
 // drillUncopiedWork lets the segment of a timer expire while a slave is down. Each other node must keep it, because
-// that slave may be promoted without the copy. MaxBytes must delete it all the same.
+// that slave may be promoted without the copy. MaxBytes must delete it all the same, and so must an hour.
 func drillUncopiedWork(r *run, master, slave *machine) {
 	const age = window + 5*time.Second
 	time.Sleep(r.deadAfter) // the master tells the slaves of each other
@@ -165,7 +177,7 @@ func drillUncopiedWork(r *run, master, slave *machine) {
 	r.await(r.onlyLeader, r.goals...)
 	r.await(r.onlyLeader, goal{name: "trims", check: r.trimQueues})
 	p := master.serving
-	id, timer, err := p.scheduler.Append(r.ctx, &message.Message{Topic: drillTopic}, p.Store().Now().Add(time.Hour))
+	id, timer, err := p.scheduler.Append(r.ctx, &message.Message{Topic: drillTopic}, p.Store().Now().Add(2*time.Hour))
 	r.must(err)
 	r.awaitCopies()
 	slave.stop()
@@ -183,15 +195,24 @@ func drillUncopiedWork(r *run, master, slave *machine) {
 			r.abort("keeps-work", "%s has deleted a timer whose copy %s lacks", p.name, slave.name)
 		}
 	}
-	r.fillSegments(p.Store(), 4)
-	if begin := limit(p, age, r.segment); begin <= timer.PhysicalOffset && !r.hasWrongClocks() {
-		r.abort("frees", "%s exceeds MaxBytes for %s: %v", p.name, slave.name, p.Store().Stats().Conditions)
+	if r.plan.IntN(8) > 0 {
+		r.fillSegments(p.Store(), 4)
+		if begin := limit(p, age, r.segment); begin <= timer.PhysicalOffset && !r.hasWrongClocks() {
+			r.abort("frees", "%s exceeds MaxBytes for %s: %v", p.name, slave.name, p.Store().Stats().Conditions)
+		}
+	} else { // it takes long to simulate
+		master.stop() // it would forget the slave
+		r.note("an hour passes")
+		time.Sleep(time.Hour + time.Minute)
+		p = r.running()[0]
+		if all := fmt.Sprint(p.Store().Stats().Conditions); strings.Contains(all, "whose copies a slave lacks") {
+			r.abort("frees", "%s still waits for %s: %s", p.name, slave.name, all)
+		}
 	}
 	for _, p := range r.running() {
 		limit(p, 0, 0)
 	}
-	slave.start()
 	r.repair()
-	r.must(p.scheduler.Cancel(r.ctx, id))
+	r.must(r.leader().scheduler.Cancel(r.ctx, id))
 	r.deleteDrillTopics()
 }

@@ -142,9 +142,16 @@ func (t *topic) checkOnce() {
 }
 
 // checkArrivals checks that the awaited messages have arrived. Each message that was removed unseen excuses one.
+// A timer that the group has lost must not arrive.
 func (t *topic) checkArrivals() {
 	counts, unknown := t.counts(), t.unknown()
 	for _, id := range sortedKeys(t.awaited) {
+		if t.awaited[id].isVoid() && !t.r.wasRetried[id] {
+			if t.r.judges("arrives", false) && counts[id] > 0 {
+				t.fail("arrives", "%s has arrived, although the log lacks its timer", id)
+			}
+			continue
+		}
 		isExcused := !t.awaited[id].isSafe()
 		if !isExcused && counts[id] == 0 && unknown > 0 {
 			isExcused, unknown = true, unknown-1

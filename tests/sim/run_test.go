@@ -62,6 +62,8 @@ type run struct {
 	hasBadPath bool // between nodes
 	// mayRepeat are the messages that may be stored twice, because a node may have forgotten their keys.
 	mayRepeat map[string]bool
+	// wasRetried are the messages that were sent again after an attempt that may have stored them.
+	wasRetried map[string]bool
 }
 
 // round is a storm of faults or a drill, and the checks after it.
@@ -74,6 +76,7 @@ type round struct {
 	maxPause   time.Duration // of a producer; 0: no limit
 	mustAccept bool          // the master refuses no append
 	damaged    *machine      // has lost records that it had acknowledged
+	damagedAt  time.Time     // the last time
 	corrupted  []string      // the IDs of the messages with a corrupt record
 	reporters  []*machine    // have had the fault messages-lost
 
@@ -89,7 +92,7 @@ func newRun(seed uint64) *run {
 	r := &run{
 		config: newConfig(plan).withSize(sizeOf(seed)), history: newHistory(), plan: plan, ctx: context.Background(),
 		network: memnet.New(latency), leases: memlease.NewServer(),
-		born: map[string]time.Time{}, mayRepeat: map[string]bool{},
+		born: map[string]time.Time{}, mayRepeat: map[string]bool{}, wasRetried: map[string]bool{},
 		limits: limits{own: map[*machine]warmlog.Retention{}}, aim: aims[seed],
 	}
 	if seed%archiveEvery == 0 && !isOmitted("archive") {

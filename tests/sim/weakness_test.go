@@ -112,12 +112,29 @@ type moment struct {
 	origin
 	machine    *machine
 	isDiskFull bool
+	// first is a byte of the log that the change does not precede. It is zero if that is unknown.
+	first origin
 }
 
 // now returns the moment of a change that the node has just confirmed.
 func (p *process) now() moment {
 	p.r.observe()
-	return moment{time.Now(), p.originOf(p.logEnd()), p.machine, p.isShortOfSpace()}
+	return moment{time.Now(), p.originOf(p.logEnd()), p.machine, p.isShortOfSpace(), origin{}}
+}
+
+// next returns the origin of the next byte that the node appends.
+func (p *process) next() origin {
+	p.r.observe()
+	return origin{p.reign, p.logEnd() + 1}
+}
+
+// nowSince is now for a change whose call began after a call of next.
+func (p *process) nowSince(first origin) moment {
+	at := p.now()
+	if at.reign == first.reign {
+		at.first = first
+	}
+	return at
 }
 
 // nowSynced is now for a change that the node has also synced.
@@ -130,4 +147,9 @@ func (p *process) nowSynced() moment {
 // isSafe reports whether the group must still have the change. It is false for the zero value.
 func (at moment) isSafe() bool {
 	return at.machine != nil && at.machine.r.keeps(at.Time, at.origin)
+}
+
+// isVoid reports whether the group has lost the change for sure, and was allowed to. It must then have no effect.
+func (at moment) isVoid() bool {
+	return at.machine != nil && !at.isSafe() && at.machine.r.lacks(at.first)
 }
