@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -68,6 +70,20 @@ func TestConsumerThatBeginsAtAnOldOffsetDoesNotMoveItsGroupBack(t *testing.T) {
 		storetest.Must(t, master.commitMarked(stale))
 		if p := master.moves(stale, 40); p.Lost != 0 || master.offset() != 40 {
 			t.Errorf("the group is at %d, and the pull gets %+v", master.offset(), p)
+		}
+	})
+}
+
+// A rival can consume and trim messages between the wake-up of a long poll and its read. No call can hold a pull there.
+func TestPullAtTheOffsetOfItsGroupNeedsNoCommittedMessageWhileASlaveIsAbsent(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		master, _ := openSeparated(t, 8, 8)
+		for isAtGroup, want := range map[bool]int64{true: 8, false: 0} {
+			p := router.Pull{ID: router.PullID{Topic: topic, Group: group, Offset: 5}, IsAtGroup: isAtGroup}
+			p.Request = getmessage.Request{Topic: topic, Group: group, Offset: 5}
+			if got := router.ViewOf(master.Node).Router.Consumed(&p); got != want {
+				t.Errorf("%+v needs the messages from %d on, want %d", p, got, want)
+			}
 		}
 	})
 }

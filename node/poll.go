@@ -171,7 +171,8 @@ func (c *poll) fallBack() *pull {
 func (c *poll) begin(ctx context.Context, p *pull, r *PullRequest) (err error) {
 	n := c.node
 	offset, mark := r.place()
-	if offset == Committed {
+	isAtGroup := offset == Committed
+	if isAtGroup {
 		if offset, err = n.committedOffset(ctx, r); err != nil {
 			return err
 		}
@@ -188,6 +189,8 @@ func (c *poll) begin(ctx context.Context, p *pull, r *PullRequest) (err error) {
 		Zone:    r.Zone,
 		Stays:   r.Stay,
 		Brokers: routing.Group{WhenSlow: routing.AnySlave},
+
+		IsAtGroup: isAtGroup,
 	}
 	if r.Wait > 0 {
 		if c.began.IsZero() {

@@ -50,10 +50,10 @@ func (r *Router) hasAllSlaves() bool {
 }
 
 // Consumed returns the offset below which the consumer of a pull needs no message, because its group has committed
-// them. It is 0 if the consumer may be following a reset that this node lacks. Its mark shows that. Without one, only
-// a master with all its slaves can tell.
+// them. It is 0 if the consumer may be following a reset that this node lacks. Its mark shows that. For an offset
+// without one, only a master with all its slaves can tell.
 func (r *Router) Consumed(p *Pull) int64 {
-	if p.Mark.IsZero() && (!r.Leads() || !r.hasAllSlaves()) {
+	if p.Mark.IsZero() && !p.IsAtGroup && (!r.Leads() || !r.hasAllSlaves()) {
 		return 0
 	}
 	at, table := p.Position(), r.options.Offsets.Current()

@@ -27,6 +27,8 @@ type Pull struct {
 	// Mark belongs to the offset of Request. The owner sets it if the consumer has one. Afterwards it describes what
 	// this node knew before the read, and has a Reader only in that case.
 	Mark positions.Mark
+	// IsAtGroup is set if the owner has taken the offset from the group.
+	IsAtGroup bool
 	// IsUnknown is set if this node cannot judge the mark. The owner must refuse the pull instead of reading.
 	IsUnknown bool
 
