@@ -1,17 +1,21 @@
 package upgrade_test
 
 import (
+	"fmt"
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/testproc"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
+	embedded "github.com/warmlog/warmlog/node"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -47,4 +51,49 @@ func copyRepairedLog(t *testing.T, old release) {
 	slave := exec.Command(tool, "replicate", "--from", master.Address().String(), "--dir", t.TempDir())
 	defer testproc.Launch(t, slave).Kill()
 	awaitCopies(2)
+}
+
+func TestCorruptRecordWaitsForASlaveOfTheLastRelease(t *testing.T) {
+	t.Parallel()
+	const segment, count = 64 << 10, 10
+	ctx, o := t.Context(), embedded.Options{ClientAddress: "master"}
+	o.Replication.Listen, o.Store.SegmentSize = testport.Address(t), segment
+	c := embeddedConfig(t)
+	c.Listen, c.Master = testport.Address(t), o.Replication.Listen
+	slave := lastRelease.embed(t, c)
+	master, err := embedded.Open(ctx, t.TempDir(), o)
+	storetest.Must(t, err)
+	defer master.Close()
+	for offset := range int64(count) {
+		_, err := master.Append(ctx, storetest.Message("orders", 0, offset, 1024))
+		storetest.Must(t, err)
+	}
+	waitfor.True(t, "the copy", func() bool {
+		copied, err := slave.Read("orders", 0)
+		return err == nil && copied.End() == count && len(master.Status().Others) > 0
+	})
+	slave.Close()
+	storetest.Must(t, master.Close()) // a node trusts the records that it has just written
+	dir := master.Store().Dir()
+	storetest.FlipInLog(t, dir, segment, storetest.InBody)
+	master, err = embedded.Open(ctx, dir, o)
+	storetest.Must(t, err)
+	defer master.Close()
+
+	var b getmessage.Batch
+	defer b.Release()
+	pull := func() int64 {
+		result, err := master.Pull(ctx, embedded.PullRequest{Topic: "orders", Stay: true}, &b)
+		if err != nil || result.Lost > 0 {
+			t.Fatalf("the pull gets %+v: %v", result, err)
+		}
+		return result.NextOffset
+	}
+	waitfor.Call(t, "the master", master.Ready)
+	waitfor.True(t, "the condition", func() bool {
+		return pull() == 0 && strings.Contains(fmt.Sprint(master.Store().Health()), c.Listen)
+	})
+	lastRelease.embed(t, c)
+	waitfor.True(t, "the repair", func() bool { return pull() > 0 })
+	storetest.Must(t, storetest.Check(&b.Records()[0], "orders", 0, 0))
 }
