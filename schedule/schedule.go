@@ -46,7 +46,8 @@
 // If the clock is set forward, the step counts as time that has passed, so timers fire and invisible times end sooner.
 //
 // If it is set back, timers and the invisible times of groups move with it, and keep their order. So after a step back
-// by a day, a timer of one minute still fires within a minute.
+// by a day, a timer of one minute still fires within a minute. Store times stand still after a step back by less than a
+// minute. A wait that begins during that time can end early by as much, if a larger step back follows.
 //
 // If setting it back was a mistake, correct the clock while the store is open. Timers then return to their original
 // times. After a correction while the store is closed, a long timer can fire early, by up to the size of the mistake.

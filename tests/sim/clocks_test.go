@@ -5,6 +5,8 @@ package sim_test
 import (
 	"slices"
 	"time"
+
+	"github.com/warmlog/warmlog/commitlog"
 )
 
 // A wrong clock excuses only what it can have measured wrongly: a duration that began on one setting and ended on
@@ -54,6 +56,17 @@ func (r *run) masterSteps(in period) (forward, back time.Duration) {
 		}
 	}
 	return forward, back
+}
+
+// maxLead is the longest time for which store times stand still after a step back.
+const maxLead = commitlog.MaxTimeLead * time.Millisecond
+
+// mayShorten reports whether the clock of the master may have ended a wait early: by a step forward, or by a large step
+// back if the wait began while store times stood still. Package schedule describes both.
+func (r *run) mayShorten(wait period) bool {
+	forward, back := r.masterSteps(wait)
+	_, before := r.masterSteps(period{wait.from.Add(-maxLead), wait.from})
+	return forward > 0 || before > 0 && back > maxLead
 }
 
 // hasSteadyClock reports whether the clock of the master has made no jump in a period.

@@ -276,7 +276,11 @@ func drillUnreachableMaster(r *run, master, _ *machine) {
 // connected slave lacks.
 func drillSlowSlave(r *run, master, slave *machine) {
 	r.note("the path from %s to %s is slow", master.name, slave.name)
-	master.setPath(slave, memnet.Fault{Rate: max(4000, int(r.segment/16))})
+	rate := max(4000, int(r.segment/16))
+	if r.hasFeature("new-groups") { // the tables of their offsets take a part of it
+		rate *= 2
+	}
+	master.setPath(slave, memnet.Fault{Rate: rate})
 	r.topics[0].flood()
 	r.pauseClients()
 	r.await(r.onlyLeader, r.goals...)

@@ -62,17 +62,15 @@ func addTimers(r *run) {
 	})
 }
 
-// checkArrival checks that a message which has just arrived is due. A master whose clock has jumped forward while the
-// message waited may be early.
+// checkArrival checks that a message which has just arrived is due.
 func (all *timers) checkArrival(id string) {
 	due, isFirst := all.due[id]
 	delete(all.due, id)
 	if !isFirst {
 		return
 	}
-	born := all.r.born[id]
-	forward, _ := all.r.masterSteps(period{born, due})
-	if early := time.Until(due); all.r.judges("not-early", forward > 0) && early > time.Millisecond {
+	isExcused := all.r.mayShorten(period{all.r.born[id], due})
+	if early := time.Until(due); all.r.judges("not-early", isExcused) && early > time.Millisecond {
 		all.fail("not-early", "%s arrives %v before its time", id, early)
 	}
 }

@@ -226,7 +226,7 @@ func (w *workQueue) mayForget(step moment) bool {
 		return false // it has been on all disks, or its job was repeated then
 	}
 	w.r.observe()
-	return step.isLost() || step.isDiskFull && (step.reign == nil || step.reign.hasEndedFull)
+	return step.isLost() || step.isDiskFull && (step.taker == nil || step.taker.hasEndedFull)
 }
 
 // mayRepeat is mayForget for a job that another master has. One that was lost with its step can be repeated only by the
@@ -242,10 +242,9 @@ func (w *workQueue) mayLackResult(job placed) bool {
 	return w.r.round.isStorm && slices.Contains(w.r.round.corrupted, job.id)
 }
 
-// hasClockJumped reports whether the clock of the master has jumped forward while a receipt was valid.
+// hasClockJumped reports whether the clock of the master may have ended a receipt early.
 func (w *workQueue) hasClockJumped(receipt moment) bool {
-	forward, _ := w.r.masterSteps(period{receipt.Time, receipt.Add(ackWait)})
-	return forward > 0
+	return w.r.mayShorten(period{receipt.Time, receipt.Add(ackWait)})
 }
 
 // countChecks adds the acknowledgements and receipts of this round to the tally.
@@ -264,7 +263,7 @@ func (w *workQueue) countChecks() {
 // mustKnow reports whether a node must know a step. The master that has taken it always must, and a replaced master
 // need not know those of its successor.
 func (w *workQueue) mustKnow(p *process, step moment) bool {
-	return step.reign != nil && step.reign == p.reign || !w.mayForget(step) && p.isCurrentMaster()
+	return step.taker != nil && step.taker == p.reign || !w.mayForget(step) && p.isCurrentMaster()
 }
 
 // checkTake checks that a master repeats no job whose acknowledgement it must have.

@@ -78,7 +78,7 @@ type process struct {
 
 	isDead  bool // nothing counts that it does from now on
 	remains image
-	// hasLostFiles is set once its files are moved away. Its readers may then miss its last messages.
+	// hasLostFiles is set once its files are moved away. Its readers may then fail, or miss its last messages.
 	hasLostFiles bool
 	// trap is called in a sync, when syncsLeft has become 0.
 	trap      func()

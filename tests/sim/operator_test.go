@@ -140,7 +140,11 @@ func (r *run) archiveLosses(p *process) {
 	if !slices.ContainsFunc(faults, isLoss) {
 		return
 	}
-	if !r.wasWeak(period{from: r.round.began}) {
+	since := r.round.began
+	if r.round.damaged == p.machine { // its backup can have records that the group has lost in an earlier round
+		since = r.began
+	}
+	if !r.wasWeak(period{from: since}) {
 		r.abort("keeps-place", "%s: %v", p.name, faults)
 	}
 	r.round.reporters = append(r.round.reporters, p.machine)

@@ -34,5 +34,5 @@ var markBugs = []planted.Bug{
 	bug("late-commit-goes-back", "progress/mark.go",
 		"&& !m.IsSeek &&", `&& !m.IsSeek && !planted("late-commit-goes-back") &&`),
 	bug("consumed-is-lost", "internal/node/router/marks.go",
-		"if p.Mark.IsZero() && (", `if planted("consumed-is-lost") || p.Mark.IsZero() && (`),
+		"if p.Mark.IsZero() && !", `if planted("consumed-is-lost") || p.Mark.IsZero() && !`),
 }

@@ -77,7 +77,7 @@ type puller struct {
 	hasBegun bool
 	// last is the newest answer, and beforeReset the newest one from before a reset. Both can be nil.
 	last, beforeReset *answer
-	// epoch is the highest one in which it has got an answer, and offset is where that answer has left it.
+	// epoch is the highest one in which it has pulled, also without an answer. offset is where it has got there.
 	epoch, offset int64
 }
 
@@ -145,7 +145,7 @@ func (c *puller) pull(ctx context.Context, address string) (result node.PullResu
 	defer c.batch.Release()
 	var from *process
 	err = c.r.named(address).call(ctx, func(ctx context.Context, p *process) (err error) {
-		from = p
+		from, c.epoch = p, max(c.epoch, p.state.Epoch)
 		if result, err = p.Pull(ctx, c.next, &c.batch); err == nil && c.sinceReset != nil {
 			c.sinceReset.noteRead(p, c.next, result, len(c.batch.Records()))
 		}
@@ -196,7 +196,7 @@ func (c *puller) noteLimits(p *process, first int64, result node.PullResult) {
 		c.unprotected[place{c.queue, offset}] = true
 	}
 	if !isReplaced {
-		c.epoch, c.offset = max(c.epoch, p.state.Epoch), result.NextOffset
+		c.offset = result.NextOffset
 	}
 }
 

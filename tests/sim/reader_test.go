@@ -215,7 +215,7 @@ func (g *reader) consume(o node.ConsumeOptions, handle func(*process, *node.Resu
 				g.r.dawdle(p.ctx)
 				return nil
 			})
-			if p.ctx.Err() == nil && !p.isDead {
+			if p.ctx.Err() == nil && !p.isDead && !p.hasLostFiles {
 				g.fail("consume-runs", "Consume of %s has ended at %s: %v", g.group, p.name, err)
 			}
 			return err

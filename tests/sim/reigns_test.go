@@ -173,7 +173,8 @@ func (r *run) lacks(o origin) bool {
 		return false
 	}
 	end, hasEpoch := last.endOf(o.reign)
-	return hasEpoch && o.end > end || !hasEpoch && !r.isLone()
+	// A backup can bring records back without their epoch.
+	return hasEpoch && o.end > end || !hasEpoch && !r.isLone() && r.round.damaged == nil
 }
 
 // closeReigns is called when all nodes have the same log on disk. No later master can change what the former ones

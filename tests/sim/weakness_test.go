@@ -111,6 +111,7 @@ type moment struct {
 	time.Time
 	origin
 	machine    *machine
+	taker      *reign // in which the node has confirmed it; it may have written no record yet
 	isDiskFull bool
 	// first is a byte of the log that the change does not precede. It is zero if that is unknown.
 	first origin
@@ -119,7 +120,7 @@ type moment struct {
 // now returns the moment of a change that the node has just confirmed.
 func (p *process) now() moment {
 	p.r.observe()
-	return moment{time.Now(), p.originOf(p.logEnd()), p.machine, p.isShortOfSpace(), origin{}}
+	return moment{time.Now(), p.originOf(p.logEnd()), p.machine, p.reign, p.isShortOfSpace(), origin{}}
 }
 
 // next returns the origin of the next byte that the node appends.
