@@ -204,11 +204,9 @@ func (n *Node) markOf(r *PullRequest, p *pull) warmlog.Mark {
 	case isUnchecked, mark.Epoch == 0:
 		return warmlog.Mark{}
 	default:
-		if mark.IsZero() {
-			mark.Reader = r.position().Hash()
+		if mark.IsSeek = positions.Sealed(r.Mark).Open().IsSeek; mark.IsZero() {
+			mark.Reader, mark.IsSeek = r.position().Hash(), r.Offset != Committed
 		}
-		_, given := r.place()
-		mark.IsSeek = given.IsSeek || given.IsZero() && r.Offset != Committed
 		n.offsets.Complete(&mark, p.result.NextOffset, p.end)
 	}
 	return warmlog.Mark(positions.Seal(mark))

@@ -183,11 +183,13 @@ func (c *Consumers) stampAfter(last int64) int64 { return max(c.now().UnixMilli(
 func (c *Consumers) Resume(topic, group string, queue int32, offset int64) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.resumeLocked(consumer{topic, group}, queue, offset)
+	k := consumer{topic, group}
+	s, exists := c.readerLocked(k, queue)
+	return c.resumeLocked(k, queue, s, exists, offset)
 }
 
-func (c *Consumers) resumeLocked(k consumer, queue int32, offset int64) int64 {
-	s, exists := c.readerLocked(k, queue)
+// resumeLocked is Resume for a result of readerLocked.
+func (c *Consumers) resumeLocked(k consumer, queue int32, s *slot, exists bool, offset int64) int64 {
 	if s == nil {
 		return offset
 	}

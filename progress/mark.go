@@ -46,15 +46,19 @@ func (c nodeTable) Pull(key positions.Key, offset int64, m positions.Claim) posi
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var absent slot
-	s, exists := c.viewLocked(k, queue, &absent)
+	reader, exists := c.readerLocked(k, queue)
+	s := reader
+	if !exists {
+		s, _ = c.viewLocked(k, queue, &absent)
+	}
 	wasMoved := s.isMoved()
 	var next int64
 	if m.IsZero() {
-		next = c.resumeLocked(k, queue, offset)
+		next = c.resumeLocked(k, queue, reader, exists, offset)
 	} else {
 		next, _ = c.placeLocked(key, s, &m)
 		// The same consumer may commit without its marks, so the table also notes whether it has returned.
-		if reader, exists := c.readerLocked(k, queue); reader != nil {
+		if reader != nil {
 			c.notePullLocked(k, queue, reader, exists, next == offset && (exists || offset == 0))
 		}
 	}
