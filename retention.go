@@ -132,9 +132,9 @@ type Retention struct {
 	// back.
 	//
 	// One message of a long-lived topic keeps its segment, and so all later ones, on disk. The other topics still
-	// expire, but free no space. If a slave keeps their history, they expire at its MaxAge. Stats.KeptBy names that
-	// topic. MaxBytes and DeleteAbove delete it nevertheless. Each node deletes segments by its own limits, so give
-	// slaves the same map. A slave that does not know of a long-lived topic deletes its messages at MaxAge.
+	// expire, at the MaxAge of a slave if that keeps their history, but free no space. Stats.KeptBy names the
+	// long-lived topic. MaxBytes and DeleteAbove delete it nevertheless. Each node deletes segments by its own limits,
+	// so give slaves the same map. A slave that does not know of a long-lived topic deletes its messages at MaxAge.
 	TopicMaxAge map[string]time.Duration
 	// TrimConsumed names the topics whose messages go once all groups have consumed them. At each check, the master
 	// trims each of their queues up to its slowest group: see [Store.Trim]. The other limits still apply. The store
