@@ -137,9 +137,10 @@ func (t *Table) endOf(m *positions.Mark) (end int64, isKnown bool) {
 }
 
 // restore gives a group that a fail-over has lost the offset at which its consumer has begun. Without one, the master
-// would accept results that leave out the lost ones, and a Start would be chosen a second time.
+// would accept results that leave out the lost ones, and a Start would be chosen a second time. It does not wait
+// for [Table.Limit], because the consumer gets a mark of the new epoch now.
 func (t *Table) restore(p Position, c *positions.Claim) {
-	if p.Group == "" || !t.log.MayWrite() || t.CheckStarted() != nil || t.contains(p) {
+	if p.Group == "" || !t.log.MayWrite() || t.contains(p) {
 		return
 	}
 	origin := *c
