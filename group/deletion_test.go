@@ -91,3 +91,27 @@ func TestWorkerSleepsWhileADeletionWaitsForSlaves(t *testing.T) {
 		}
 	})
 }
+
+// A deletion lists the queues before it appends its record. The first message of another queue can arrive in between,
+// and then stays, although the state of all groups in the topic is deleted.
+func TestWorkerGetsAMessageThatADeletionHasLeft(t *testing.T) {
+	n := start(t, warmlog.Options{}, group.Options{})
+	var queues int32
+	for range 10 {
+		first := queues
+		n.send(first, "deleted")
+		n.expect(group.Request{QueueID: first}, "deleted1")
+		deleted := make(chan error, 1)
+		go func() { deleted <- n.store.DeleteTopic(ctx, "jobs") }()
+		for queues++; len(deleted) == 0 && queues < first+100; queues++ {
+			n.send(queues, "a")
+		}
+		must(t, waitfor.Receive(t, "the deletion", deleted))
+		for queue := first + 1; queue < queues; queue++ {
+			end, err := n.store.QueueEnd(ctx, "jobs", queue)
+			if must(t, err); end > 0 {
+				n.expect(group.Request{QueueID: queue}, "a1")
+			}
+		}
+	}
+}

@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/remote"
+	"github.com/warmlog/warmlog/internal/node/workgroups"
 	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/sources"
@@ -149,7 +150,10 @@ func (q queue) next(ctx context.Context, class work.Class, st *journal.State, st
 
 func (g *Group) plan(ctx context.Context, st *journal.State, req *Request, now int64) (plan, error) {
 	q := g.queue(req.Topic, req.QueueID)
-	p := plan{term: st.Term(), generation: st.Generation(req.Topic, req.QueueID), count: min(cmp.Or(req.Max, 32), st.MaxChanges()-1)}
+	p := plan{
+		term: st.Term(), generation: workgroups.DeletedBelow(g.store, req.Topic, req.QueueID),
+		count: min(cmp.Or(req.Max, 32), st.MaxChanges()-1),
+	}
 	if req.MustExist && st.Table(q.cursor).Len() == 0 {
 		return p, fmt.Errorf("%w: group %s in %s/%d", ErrNoPosition, g.name, req.Topic, req.QueueID)
 	}

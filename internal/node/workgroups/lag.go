@@ -16,6 +16,13 @@ import (
 	"github.com/warmlog/warmlog/schedule/journal"
 )
 
+// DeletedBelow returns the physical offset below which the messages of a queue are deleted, or 0. The Generation of the
+// journal can be higher: the deletion of a topic drops the work for all its queues, but leaves the messages of a queue
+// that has got its first one during the call.
+func DeletedBelow(store *warmlog.Store, topic string, id int32) int64 {
+	return parts.Of(store).Queues.Tombstones().Below(topic, id)
+}
+
 // Bounds returns the bounds of the newest generation of a cursor's queue, which are 0 if the queue is unknown. If the
 // group needs messages below this log, low is the beginning in the group. It asks no other node, because the caller
 // holds the journal's lock.
@@ -23,7 +30,7 @@ func Bounds(
 	ctx context.Context, store *warmlog.Store, st *journal.State, cursor journal.Key,
 ) (low, high int64, err error) {
 	topic, id := cursor.Topic, cursor.QueueID
-	if deleted := st.Generation(topic, id); deleted > 0 && st.Table(cursor).Len() == 0 { // it may be under way
+	if deleted := DeletedBelow(store, topic, id); deleted > 0 && st.Table(cursor).Len() == 0 { // it may be under way
 		if _, visible := store.Bounds(); visible <= deleted {
 			return 0, 0, nil
 		}
