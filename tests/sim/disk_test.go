@@ -27,9 +27,16 @@ const (
 type disk struct {
 	root, dir string
 	device    uint64
-	synced    map[uint64][]byte // by inode; nil in a run without power cuts
+	synced    map[uint64]syncedFile // by inode; nil in a run without power cuts
+	syncs     int                   // that have begun
 	isFull    bool
 	freed     time.Time // when it was last full
+}
+
+// syncedFile is the content that a file had when a sync began, with the number of that sync.
+type syncedFile struct {
+	content []byte
+	sync    int
 }
 
 func newDisk(root string, hasPowerCuts bool) disk {
@@ -40,7 +47,7 @@ func newDisk(root string, hasPowerCuts bool) disk {
 	check(unix.Stat(root, &s))
 	d.device = uint64(s.Dev)
 	if hasPowerCuts {
-		d.synced = map[uint64][]byte{}
+		d.synced = map[uint64]syncedFile{}
 	}
 	return d
 }
@@ -105,14 +112,15 @@ func (d *disk) walk(visit func(path string, info fs.FileInfo)) {
 }
 
 // contents returns what a sync of a descriptor makes durable, by inode.
-func (d *disk) contents(fd int, isWhole bool) map[uint64][]byte {
+func (d *disk) contents(fd int, isWhole bool) map[uint64]syncedFile {
 	if d.synced == nil {
 		return nil
 	}
-	all := map[uint64][]byte{}
+	d.syncs++
+	all := map[uint64]syncedFile{}
 	add := func(path string, info fs.FileInfo) {
 		if hasContent(path, info) {
-			all[inode(info)] = readFile(path, info.Size())
+			all[inode(info)] = syncedFile{readFile(path, info.Size()), d.syncs}
 		}
 	}
 	if isWhole {
@@ -126,6 +134,15 @@ func (d *disk) contents(fd int, isWhole bool) map[uint64][]byte {
 		add(path, info)
 	}
 	return all
+}
+
+// keep makes a result of contents durable. Two syncs of a file can end in either order, and the later content stays.
+func (d *disk) keep(contents map[uint64]syncedFile) {
+	for file, v := range contents {
+		if v.sync > d.synced[file].sync {
+			d.synced[file] = v
+		}
+	}
 }
 
 // readFile is os.ReadFile for a known size, with half as many system calls.
@@ -170,7 +187,7 @@ func (d *disk) capture(isPowerCut bool) (im image) {
 		if hasContent(path, info) {
 			f.content = readFile(path, f.size)
 			if isPowerCut {
-				f.content = afterPowerCut(f.content, d.synced[inode(info)])
+				f.content = afterPowerCut(f.content, d.synced[inode(info)].content)
 			}
 			if len(f.content) == 0 && strings.Contains(path, "/commitlog/") {
 				f.content = make([]byte, f.size) // a segment has its size before its name
@@ -261,7 +278,7 @@ func (d *disk) flip(path string, at int64) {
 	b := []byte{readFile(path, at+1)[at] ^ 0x40}
 	_, err = f.WriteAt(b, at)
 	check(err)
-	if synced := d.synced[inode(info)]; at < int64(len(synced)) {
+	if synced := d.synced[inode(info)].content; at < int64(len(synced)) {
 		synced[at] = b[0]
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
-	"maps"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -361,14 +360,14 @@ func (r *run) beforeSync(fd int, isWhole bool) {
 		if uint64(s.Dev) != m.device || p == nil || p.isDead {
 			continue
 		}
-		var contents map[uint64][]byte
+		var contents map[uint64]syncedFile
 		simrt.Atomically(func() { contents = m.contents(fd, isWhole) })
 		if p.syncsLeft--; p.syncsLeft == 0 {
 			p.trap()
 		}
 		time.Sleep(time.Millisecond + m.syncTime)
 		if !p.isDead {
-			maps.Copy(m.synced, contents)
+			m.keep(contents)
 		}
 	}
 }
