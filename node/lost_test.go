@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
@@ -70,6 +71,26 @@ func TestConsumerThatBeginsAtAnOldOffsetDoesNotMoveItsGroupBack(t *testing.T) {
 		storetest.Must(t, master.commitMarked(stale))
 		if p := master.moves(stale, 40); p.Lost != 0 || master.offset() != 40 {
 			t.Errorf("the group is at %d, and the pull gets %+v", master.offset(), p)
+		}
+	})
+}
+
+// A slave with a new disk has no epoch until it has reached its master. Its offset 0 must not count as a seek.
+func TestConsumerThatBeginsAtAnEmptySlaveDoesNotMoveItsGroupBack(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		master, slave := openSeparated(t, 70, 40)
+		storetest.Must(t, master.Trim(t.Context(), topic, 0, 40))
+		slave.close()
+		slave.dir = t.TempDir()
+		first := slave.open().mustPull(node.PullRequest{Topic: topic, Group: group, Offset: node.Committed})
+		empty := slave.mustPull(requestAfter(first))
+		isRefusedAt(t, master.commitMarked(empty), 40)
+		if p := master.mustPull(requestAfter(empty)); p.Lost != 0 || len(p.offsets) != 30 || master.offset() != 40 {
+			t.Errorf("the group is at %d, and the pull gets %+v", master.offset(), p)
+		}
+		seek := slave.mustPull(node.PullRequest{Topic: topic, Group: group, Offset: 0})
+		if seek.Mark != (warmlog.Mark{}) {
+			t.Errorf("a seek gets the mark %v, which stands for the offset of the group", seek.Mark)
 		}
 	})
 }

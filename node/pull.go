@@ -198,14 +198,16 @@ func (n *Node) PullAny(
 // markOf returns the mark for the result of a pull.
 func (n *Node) markOf(r *PullRequest, p *pull) warmlog.Mark {
 	mark := p.Mark
-	isUnchecked := mark.IsZero() && r.Offset != Committed && !p.Moved && p.result.NextOffset > p.end
+	isSeek := mark.IsZero() && !r.needsGroup()
+	isUnchecked := isSeek && !p.Moved && p.result.NextOffset > p.end
+	lacksEpoch := mark.Epoch == 0 && (isSeek || p.result.NextOffset > 0) // see place for the other marks without one
 	switch {
 	case p.IsUnknown: // the consumer keeps its own
-	case isUnchecked, mark.Epoch == 0:
+	case isUnchecked, lacksEpoch:
 		return warmlog.Mark{}
 	default:
 		if mark.IsSeek = positions.Sealed(r.Mark).Open().IsSeek; mark.IsZero() {
-			mark.Reader, mark.IsSeek = r.position().Hash(), r.Offset != Committed
+			mark.Reader, mark.IsSeek = r.position().Hash(), isSeek
 		}
 		n.offsets.Complete(&mark, p.result.NextOffset, p.end)
 	}
@@ -266,6 +268,9 @@ func (r *PullRequest) place() (offset int64, _ positions.Mark) {
 	isSeek := r.Offset != Committed && r.Offset != mark.Offset
 	if mark.IsZero() || isSeek || mark.Reader != r.position().Hash() {
 		return r.Offset, positions.Mark{}
+	}
+	if mark.Epoch == 0 { // its consumer has asked an empty slave for the offset of the group, and has got nothing yet
+		return Committed, positions.Mark{}
 	}
 	return mark.Offset, mark
 }
