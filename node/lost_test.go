@@ -85,9 +85,11 @@ func TestConsumerThatBeginsAtAnEmptySlaveDoesNotMoveItsGroupBack(t *testing.T) {
 		first := slave.open().mustPull(node.PullRequest{Topic: topic, Group: group, Offset: node.Committed})
 		empty := slave.mustPull(requestAfter(first))
 		isRefusedAt(t, master.commitMarked(empty), 40)
-		if p := master.mustPull(requestAfter(empty)); p.Lost != 0 || len(p.offsets) != 30 || master.offset() != 40 {
-			t.Errorf("the group is at %d, and the pull gets %+v", master.offset(), p)
+		moved := master.moves(empty, 40)
+		if moved.Lost != 0 || master.offset() != 40 {
+			t.Errorf("the group is at %d, and the pull gets %+v", master.offset(), moved)
 		}
+		master.continues(moved, 70)
 		seek := slave.mustPull(node.PullRequest{Topic: topic, Group: group, Offset: 0})
 		if seek.Mark != (warmlog.Mark{}) {
 			t.Errorf("a seek gets the mark %v, which stands for the offset of the group", seek.Mark)

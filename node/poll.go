@@ -191,6 +191,7 @@ func (c *poll) begin(ctx context.Context, p *pull, r *PullRequest) (err error) {
 		Brokers: routing.Group{WhenSlow: routing.AnySlave},
 
 		IsAtGroup: isAtGroup,
+		Moved:     r.Offset != Committed && r.Offset != offset, // by a mark that stands for the offset of the group
 	}
 	if r.Wait > 0 {
 		if c.began.IsZero() {
