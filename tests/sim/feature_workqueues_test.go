@@ -203,6 +203,9 @@ func (w *workQueue) checkLoss(p *process, lost int64) {
 			best = max(best, possible)
 		} else if b.first > w.drained[queue] || b.first > 0 && w.isMovedBack {
 			best = max(best, w.removalAt(p, place{queue, b.first - 1}))
+			if oldest := w.drained[queue]; oldest < b.first { // the group may have consumed the later ones since
+				best = max(best, w.removalAt(p, place{queue, oldest}))
+			}
 		}
 	}
 	if w.r.judges("keeps-jobs", best == possible) && best == unwarranted && !p.isDead {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/node"
 )
 
@@ -171,7 +172,7 @@ func (c *puller) take(p *process, result node.PullResult) {
 	if c.isNew && !c.hasBegun { // it begins at the first message that is left
 		c.maySkip[c.queue] = first.offset
 	}
-	c.hasBegun = true
+	c.hasBegun = c.hasBegun || !c.hasMarks || p.state.Epoch > 0 || result.NextOffset > 0 // not at an empty slave
 	if !c.hasMarks {
 		c.noteLimits(p, first.offset, result)
 	}
@@ -182,9 +183,10 @@ func (c *puller) take(p *process, result node.PullResult) {
 }
 
 // noteLimits excuses the offsets that a consumer without marks may skip, because it has taken an offset from a node
-// that lacks the last fail-over or the last reset: see docs/guarantees.md.
+// that lacks the last fail-over, reset or deletion: see docs/guarantees.md.
 func (c *puller) noteLimits(p *process, first int64, result node.PullResult) {
-	isReplaced := p.state.Epoch < c.epoch && c.r.mayLose(time.Now())
+	c.noteDeleted()
+	isReplaced := (p.state.Epoch < c.epoch || p.sharesEpoch()) && c.r.mayLose(time.Now())
 	isChosen := result.Moved || c.next.Offset == node.Committed
 	to := c.offset
 	if isReplaced {
@@ -198,6 +200,31 @@ func (c *puller) noteLimits(p *process, first int64, result node.PullResult) {
 	if !isReplaced {
 		c.offset = result.NextOffset
 	}
+}
+
+// noteDeleted excuses the places of those records in the batch that the master has deleted.
+func (c *puller) noteDeleted() {
+	leader := c.r.leader()
+	if leader == nil || !c.isRenumbered {
+		return
+	}
+	below := parts.Of(leader.Store()).Queues.Tombstones().Below(c.name, c.queue)
+	for _, v := range c.batch.Records() {
+		if v.PhysicalOffset() < below {
+			c.unprotected[place{c.queue, v.QueueOffset()}] = true
+		}
+	}
+}
+
+// sharesEpoch reports whether two masters use the number of the node's epoch.
+func (p *process) sharesEpoch() bool {
+	masters := 0
+	for _, other := range p.r.running() {
+		if other.state.Role == node.Master && other.state.Epoch == p.state.Epoch {
+			masters++
+		}
+	}
+	return masters > 1
 }
 
 // noteGrouplessRead excuses a place for the groups without marks that may have been moved. A node can take the reader
@@ -233,7 +260,8 @@ func (c *puller) checkPrevious(p *process, rule string, next place, below int64)
 	if _, hasGot := c.got[m]; m.place != at || v.PhysicalOffset() >= below {
 		return
 	} else if c.r.judges(rule, !hasGot && c.unprotected[at]) && !hasGot {
-		c.fail(rule, "%s is at %v at %s, but has never got %s before it", c.group, next, p.name, m.id)
+		c.fail(rule, "%s is at %v at %s, but has never got %s before it (marks: %v)",
+			c.group, next, p.name, m.id, c.hasMarks)
 	}
 }
 

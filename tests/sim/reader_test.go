@@ -118,7 +118,7 @@ func (g *reader) continuesAt(p *process, at place, asked time.Time) {
 	if !isFlushed || !c.at.Before(asked) || !p.isCurrentMaster() {
 		return
 	}
-	isExcused := !c.at.isSafe()
+	isExcused := !c.at.isSafeCommit()
 	if !c.isJudged {
 		g.r.judges("durable-commit", isExcused)
 		c.isJudged = true

@@ -150,6 +150,11 @@ func (at moment) isSafe() bool {
 	return at.machine != nil && at.machine.r.keeps(at.Time, at.origin)
 }
 
+// isSafeCommit is isSafe for a durable commit. On a full disk that is only in the file of its node, and not in the log.
+func (at moment) isSafeCommit() bool {
+	return at.isSafe() && (!at.isDiskFull || !at.machine.r.mayLose(at.Time))
+}
+
 // isVoid reports whether the group has lost the change for sure, and was allowed to. It must then have no effect.
 func (at moment) isVoid() bool {
 	return at.machine != nil && !at.isSafe() && at.machine.r.lacks(at.first)
