@@ -33,7 +33,7 @@ var guards = map[string]string{
 	"not-sent-back": "overtaken-consumers", "monitor-validates": "overtaken-consumers",
 	"mark-without-epoch": "overtaken-consumers", "unknown-mark-served": "overtaken-consumers",
 	"outdated-commit-counts": "overtaken-consumers", "epoch-outlasts-power-cut": "overtaken-consumers",
-	"reset-reported-once": "", "mark-without-reset": "", "consumed-is-lost": "stale-offset",
+	"reset-reported-once": "stale-offset", "mark-without-reset": "", "consumed-is-lost": "stale-offset",
 	"late-commit-goes-back": "stale-offset", "results-ignore-mark": "lost-results", "group-stays-lost": "lost-results",
 	"skip-unreported": "last-copy",
 

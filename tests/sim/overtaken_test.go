@@ -175,7 +175,7 @@ func drillLostResults(r *run, master, slave *machine) {
 }
 
 // drillStaleOffset lets a consumer begin at a slave that lacks the last commit of its group. The master has trimmed
-// those messages since, and must not report them as lost.
+// those messages since, and must not report them as lost. The offset then gets stale by a reset.
 func drillStaleOffset(r *run, master, slave *machine) {
 	p, group := master.serving, newDrillGroup()
 	r.must(appendDrill(r.ctx, p.Store(), 10))
@@ -196,6 +196,21 @@ func drillStaleOffset(r *run, master, slave *machine) {
 		}
 		r.must(p.CommitMarked(drillTopic, group, 0, result.NextOffset, result.Mark))
 	}
+	p.checkLostReset(group, 9)
 	r.repair()
 	r.deleteDrillTopics()
+}
+
+// checkLostReset resets a group whose consumer has no marks. It is one message further, and misses the first answer.
+func (p *process) checkLostReset(group string, offset int64) {
+	var b getmessage.Batch
+	defer b.Release()
+	p.r.must(p.Reset(drillTopic, group, 0, offset))
+	for range 2 {
+		result, err := p.Pull(p.r.ctx, node.PullRequest{Topic: drillTopic, Group: group, Offset: offset + 1}, &b)
+		if p.r.must(err); result.NextOffset != offset {
+			p.r.abort("keeps-reset", "%s lets %s go on at %d after a reset to %d",
+				p.name, group, result.NextOffset, offset)
+		}
+	}
 }
