@@ -200,7 +200,7 @@ func (n *Node) markOf(r *PullRequest, p *pull) warmlog.Mark {
 	mark := p.Mark
 	isSeek := mark.IsZero() && !r.needsGroup()
 	isUnchecked := isSeek && !p.Moved && p.result.NextOffset > p.end
-	lacksEpoch := mark.Epoch == 0 && (isSeek || p.result.NextOffset > 0) // see place for the other marks without one
+	lacksEpoch := mark.Epoch == 0 && (isSeek || p.result.NextOffset > 0) // else it stands for Committed: see place
 	switch {
 	case p.IsUnknown: // the consumer keeps its own
 	case isUnchecked, lacksEpoch:
