@@ -38,7 +38,10 @@ import (
 // store does not notice the syncs of its writer: set Options.MaxDiskRate instead.
 func (s *Store) Snapshot(ctx context.Context, dir string) error {
 	o := Options{
-		DelayLevels: s.options.DelayLevels, QueueFileSize: s.options.QueueFileSize,
+		// A young store has no queue files yet, and the recovery of the copy must create those that the writer would.
+		QueueFileSize: cmp.Or(s.options.QueueFileSize, layout.RecordedQueueFileSize(s.paths)),
+		DelayLevels:   s.options.DelayLevels,
+
 		IndexEntries: s.options.IndexEntries, NoIndex: s.options.NoIndex, DropBehind: true,
 		PauseRetention: true, // the copy of a trimmed store would delete segments while it is checked
 		disk:           mapfile.DiskOf(s.cache),

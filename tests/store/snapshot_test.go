@@ -200,3 +200,16 @@ func TestRepairLeavesSharedSegments(t *testing.T) {
 		t.Error("the segment of the snapshot has changed")
 	}
 }
+
+// The store has no queue file yet, so the recovery of the copy creates the first one.
+func TestSnapshotOfAYoungStoreOpensWithItsOptions(t *testing.T) {
+	t.Parallel()
+	dir, backup, o := t.TempDir(), t.TempDir(), warmlog.Options{SegmentSize: 64 << 10, QueueFileSize: 4000}
+	must(t, storetest.Create(t, dir, warmlog.Options{QueueFileSize: 2000}).Close())
+	storetest.Append(t, storetest.Create(t, dir, o), "orders", 0, 0, 10)
+	reader, err := warmlog.Open(dir, warmlog.Options{ReadOnly: true})
+	must(t, err)
+	defer reader.Close()
+	must(t, reader.Snapshot(t.Context(), backup))
+	storetest.Whole(t, storetest.Create(t, backup, o), "orders", 0, 10)
+}

@@ -50,8 +50,10 @@ func save(ctx context.Context, p Parts, result Result) error {
 	if err != nil {
 		return err
 	}
+	recordedSize := p.State.Derived().QueueFileSize
 	switch {
 	case plan.Adopting, plan.Trim, plan.MendAll:
+	case recordedSize != 0 && recordedSize != p.Dispatcher.QueueFileSize(): // readers and backups go by it
 	case plan.Unclean: // the state is still valid, and a checkpoint would have much to sync
 		return p.State.SetMode(p.Checkpoints.Mode())
 	case isStateCurrent(p, result.End):
