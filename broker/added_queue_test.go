@@ -1,6 +1,7 @@
 package broker_test
 
 import (
+	"maps"
 	"strings"
 	"testing"
 
@@ -103,4 +104,25 @@ func TestNewGroupSkipsTheBacklogOfEachQueue(t *testing.T) {
 	}
 	c.pop("last", "initMode", 1, "queueId", 1)
 	c.pop("a b", "initMode", 1, "queueId", 2)
+}
+
+func TestLagCountsTheQueuesThatAGroupWillRead(t *testing.T) {
+	b := open(t, withSmallMemory(broker.Options{Dir: t.TempDir()}))
+	c := connect(t, b)
+	c.succeeds(c.setQueues("Orders", 2), c.send("Orders", 1, "before the group"))
+	c.age()
+	c.consumer("billing", "Orders")
+	c.commit("billing", "Orders", 0, 0)
+	c.succeeds(c.setQueues("Orders", 4))
+	c.succeeds(c.send("Orders", 2, "a"), c.send("Orders", 2, "b"), c.send("Orders", 3, "hidden"))
+	c.succeeds(c.setQueues("Orders", 3))
+	c.age()
+	lags, err := b.Lags(t.Context())
+	got := map[int32]int64{}
+	for _, lag := range lags {
+		got[lag.QueueID] = lag.Messages()
+	}
+	if want := (map[int32]int64{0: 0, 2: 2}); err != nil || !maps.Equal(got, want) {
+		t.Errorf("the lags are %v, want %v: %v", got, want, err)
+	}
 }

@@ -36,9 +36,10 @@ var (
 	}
 )
 
-// Lags returns the lag of each group in each queue for which it has committed an offset. If a queue cannot be
-// read, it returns that error beside the other lags. A lag does not count messages that were trimmed, or have expired
-// at all brokers: its Offset is then the first message of the queue.
+// Lags returns the lag of each group in each queue for which it has committed an offset, and in the other queues of its
+// topics whose messages it will get. If a queue cannot be read, it returns that error beside the other lags. A lag does
+// not count messages that were trimmed, or have expired at all brokers: its Offset is then the first message of the
+// queue.
 func (b *Broker) Lags(ctx context.Context) ([]progress.Lag, error) {
 	return b.offsets.Lags(ctx)
 }

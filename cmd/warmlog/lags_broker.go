@@ -41,9 +41,18 @@ func (a *app) lagsAtBroker(c *client, f *lagsFlags) error {
 	lags, err := c.lagsOfGroups(topics)
 	lags = slices.DeleteFunc(lags, func(l progress.Lag) bool { // as on the status page and in the metrics
 		_, hasOffset := table[progress.KeyOf(l.Topic, l.Group)][l.QueueID]
-		return !hasOffset
+		return !hasOffset && (l.Messages() == 0 || c.skipsQueue(l))
 	})
 	return a.printLags(f, lags, err)
+}
+
+// skipsQueue reports whether the broker leaves it to a group without an offset where it begins in a queue. By default
+// its consumers then skip the present messages.
+func (c *client) skipsQueue(l progress.Lag) bool {
+	request := queueRequest(remoting.QueryConsumerOffset, l.Topic, l.QueueID)
+	request.Fields.Set("consumerGroup", l.Group)
+	_, err := c.offset(request)
+	return isRefusal(err, remoting.QueryNotFound)
 }
 
 // offsets returns the offsets of all groups.

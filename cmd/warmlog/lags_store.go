@@ -42,7 +42,7 @@ func (a *app) readProgress(
 	if err != nil {
 		return nil, workers, err
 	}
-	committed, err = table.Lags(ctx, store)
+	committed, err = table.Lags(ctx, store, table.Reads)
 	if _, statErr := os.Stat(layout.Store(store.Dir()).Topics()); statErr == nil {
 		workers = mergePops(table.Current(), committed, workers)
 	}

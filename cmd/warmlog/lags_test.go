@@ -52,7 +52,7 @@ func TestLagsOfAKilledNodeAreThoseOfTheRunningOne(t *testing.T) {
 	killed := storetest.CopyRunning(t, dir)
 	saved, _, err := progress.LoadOffsets(layout.Store(killed).Offsets())
 	storetest.Must(t, err)
-	if len(saved.Table) != 2 {
+	if saved.Table[progress.KeyOf("orders", "audit")] != nil {
 		t.Fatalf("the file has %+v, but one commit should be only in the log", saved.Table)
 	}
 	before := storetest.Tree(t, killed)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	nodeoffsets "github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/sources"
@@ -43,7 +44,19 @@ func (o *Offsets) End(topic string, queue int32) (int64, error) {
 
 // Lags returns the lags of all groups, and an error if it has omitted a queue: see offsets.Table.Lags.
 func (o *Offsets) Lags(ctx context.Context) ([]progress.Lag, error) {
-	return o.table.Lags(ctx, o.store)
+	return o.table.Lags(ctx, o.store, o.reads)
+}
+
+// reads is the [nodeoffsets.ReadsFunc] of a broker. Unless the broker tells a consumer to read all of a queue, it
+// begins by its own setting, which by default skips the present messages.
+func (o *Offsets) reads(p nodeoffsets.Position) (bool, error) {
+	if topic, _ := o.tables.Topic(p.Topic); p.Queue >= topic.ReadQueues {
+		return false, nil
+	}
+	if o.consumers.GroupsReading(p.Topic)[p.Group] == fromFirst {
+		return true, nil
+	}
+	return o.ReadsAll(p.Topic, p.Group, p.Queue, false)
 }
 
 // ReadsAll reports whether a group that has no progress in a queue begins with its first message, whatever the settings

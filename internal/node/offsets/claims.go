@@ -101,6 +101,22 @@ func (c *claims) mark(p Position) {
 	}
 }
 
+// Reads is the [ReadsFunc] of a node. A group reads all queues of its topics, unless it has loops at this node, and all
+// of those are limited to other queues.
+func (t *Table) Reads(p Position) (bool, error) {
+	c := &t.claims
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	hasLoop := false
+	for _, one := range c.byTopic[p.Topic] {
+		if one.group == p.Group && one.watcher.Watches(p.Queue) {
+			return true, nil
+		}
+		hasLoop = hasLoop || one.group == p.Group
+	}
+	return !hasLoop, nil
+}
+
 // addGroups adds the groups that read a topic to those with offsets in one of its queues.
 func (c *claims) addGroups(offsets map[string]int64, topic string) {
 	c.mu.Lock()

@@ -5,6 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
+	"maps"
+	"slices"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/store/history"
@@ -14,16 +17,20 @@ import (
 	"github.com/warmlog/warmlog/progress"
 )
 
-// Lags returns the lag of each position. It omits the queues whose ends cannot be read, and returns the first such
-// error beside the other lags.
-func (t *Table) Lags(ctx context.Context, store *warmlog.Store) ([]progress.Lag, error) {
+// ReadsFunc reports whether a group will read a queue in which it has no offset, from the first message on.
+type ReadsFunc func(Position) (bool, error)
+
+// Lags returns the lag of each position. A group also has a lag in each further queue of its topics that has messages,
+// and that it will read. Lags omits the queues that cannot be read, and returns the first such error beside the other
+// lags.
+func (t *Table) Lags(ctx context.Context, store *warmlog.Store, reads ReadsFunc) ([]progress.Lag, error) {
 	var failure error
 	fail := func(topic string, queue int32, err error) {
 		if failure == nil {
 			failure = fmt.Errorf("lags in queue %s/%d: %w", topic, queue, err)
 		}
 	}
-	lags := t.Current().Lags(func(topic string, queue int32) (int64, bool) {
+	endOf := func(topic string, queue int32) (int64, bool) {
 		if ctx.Err() != nil {
 			return 0, false
 		}
@@ -33,13 +40,52 @@ func (t *Table) Lags(ctx context.Context, store *warmlog.Store) ([]progress.Lag,
 		}
 		fail(topic, queue, err)
 		return 0, false
-	})
+	}
+	lags := t.Current().Lags(endOf)
 	for i := 0; i < len(lags) && ctx.Err() == nil; i++ {
 		if err := SkipRemoved(ctx, store, &lags[i]); err != nil {
 			fail(lags[i].Topic, lags[i].QueueID, err)
 		}
 	}
+	for p := range unlisted(lags, parts.Of(store).Queues.IDs) {
+		lag := progress.Lag{Topic: p.Topic, Group: p.Group, QueueID: p.Queue}
+		lag.End, _ = endOf(p.Topic, p.Queue)
+		isRead, err := false, SkipRemoved(ctx, store, &lag)
+		if err == nil && lag.Messages() > 0 {
+			isRead, err = reads(p)
+		}
+		if err != nil {
+			fail(p.Topic, p.Queue, err)
+		} else if isRead {
+			lags = append(lags, lag)
+		}
+	}
 	return lags, cmp.Or(ctx.Err(), failure)
+}
+
+// unlisted yields the queues in which a group has none of some lags, although it has one in their topic. idsOf returns
+// the queues of a topic.
+func unlisted(lags []progress.Lag, idsOf func(topic string) []int32) iter.Seq[Position] {
+	return func(yield func(Position) bool) {
+		isListed, groups := make(map[Position]bool, len(lags)), map[string][]string{}
+		for _, l := range lags {
+			isListed[Position{Topic: l.Topic, Group: l.Group, Queue: l.QueueID}] = true
+			if all := groups[l.Topic]; len(all) == 0 || all[len(all)-1] != l.Group {
+				groups[l.Topic] = append(all, l.Group)
+			}
+		}
+		for _, topic := range slices.Sorted(maps.Keys(groups)) {
+			ids := idsOf(topic)
+			slices.Sort(groups[topic])
+			for _, group := range slices.Compact(groups[topic]) {
+				for _, id := range ids {
+					if p := (Position{Topic: topic, Group: group, Queue: id}); !isListed[p] && !yield(p) {
+						return
+					}
+				}
+			}
+		}
+	}
 }
 
 // ReadersOf returns the readers with the offsets of some lags. Unlike the lags, it also has the implied ones.

@@ -91,7 +91,8 @@ type Progress struct {
 }
 
 // List returns the progress of all groups, sorted by group, topic and queue. A group counts in each queue in which it
-// has a position, and in all queues of its topics if it is open. List works in any store: see [journal.Read].
+// has a position, in the other queues of those topics that have messages, and in all queues of its topics if it is
+// open. List works in any store: see [journal.Read].
 func List(ctx context.Context, store *warmlog.Store) (all []Progress, err error) {
 	cursors := subscribedCursors(store)
 	err = journal.Read(ctx, store, func(st *journal.State) error {
@@ -101,10 +102,14 @@ func List(ctx context.Context, store *warmlog.Store) (all []Progress, err error)
 				cursors[k] = true
 			}
 		}
+		addUnlisted(store, cursors)
 		for _, cursor := range slices.SortedFunc(maps.Keys(cursors), compareKeys) {
 			lag, oldest, err := Lag(ctx, store, st, cursor)
 			if err != nil {
 				return err
+			}
+			if isListed := cursors[cursor]; !isListed && lag.Messages() == 0 {
+				continue
 			}
 			cursor.Kind = journal.Versions
 			version, _ := st.Table(cursor).First()
@@ -113,6 +118,22 @@ func List(ctx context.Context, store *warmlog.Store) (all []Progress, err error)
 		return nil
 	})
 	return all, err
+}
+
+// addUnlisted adds the keys that groups will get in the other queues of their topics, with the value false.
+func addUnlisted(store *warmlog.Store, cursors map[journal.Key]bool) {
+	topics := map[journal.Key]bool{}
+	for k := range cursors {
+		k.QueueID = 0
+		topics[k] = true
+	}
+	for k := range topics {
+		for _, k.QueueID = range parts.Of(store).Queues.IDs(k.Topic) {
+			if !cursors[k] {
+				cursors[k] = false
+			}
+		}
+	}
 }
 
 // subscribedCursors returns the keys of the cursors that the open groups have or will get.
