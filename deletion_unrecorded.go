@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/trim"
 )
 
 // This file is for earlier releases. Up to 0.5 a deletion has no record, so its tombstones travel beside the log, and
@@ -37,8 +37,8 @@ func (s *Store) applyDeletions(list []Deletion) ([]Deletion, error) {
 	}
 	var news []Deletion
 	for _, one := range list {
-		if !consumequeue.Valid([]byte(one.Topic), one.QueueID) {
-			return nil, fmt.Errorf("%w: deletion of %q/%d", ErrInvalid, one.Topic, one.QueueID)
+		if !trim.IsQueueName(one.Topic, one.QueueID) {
+			return nil, fmt.Errorf("%w: deletion of %.300q/%d", ErrInvalid, one.Topic, one.QueueID)
 		}
 		known, ok := s.tombstones.Lookup(one.Topic, one.QueueID)
 		known = max(known, s.tombstones.Written().Below(one.Topic, one.QueueID))
@@ -65,7 +65,7 @@ func (s *Store) applyDeletions(list []Deletion) ([]Deletion, error) {
 func (s *Store) replaceTombstones(ctx context.Context, list []Deletion) error {
 	var abandoned, missed []Deletion
 	for _, one := range list {
-		if !consumequeue.Valid([]byte(one.Topic), one.QueueID) || one.Position < 0 {
+		if !trim.IsQueueName(one.Topic, one.QueueID) || one.Position < 0 {
 			return fmt.Errorf("%w: deletion of %.300q/%d at %d", ErrInvalid, one.Topic, one.QueueID, one.Position)
 		}
 		if own := s.tombstones.Below(one.Topic, one.QueueID); own < one.Position {

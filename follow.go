@@ -40,7 +40,7 @@ func (s *Store) FollowFrom(ctx context.Context, topic string, queue int32, from 
 	return func(yield func(Item, error) bool) {
 		var b getmessage.Batch
 		defer b.Release()
-		c := s.newCursor(ctx, fmt.Sprintf("%s/%d", topic, queue), from, yield)
+		c := s.newCursor(ctx, fmt.Sprintf("%.300s/%d", topic, queue), from, yield)
 		reqs := []getmessage.Request{{Topic: topic, QueueID: queue, CheckAll: true}}
 		c.begin(s.resumeQueue(ctx, &reqs[0], from))
 		for req := &reqs[0]; c.active(); {

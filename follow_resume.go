@@ -32,7 +32,7 @@ func (s *Store) Resume(ctx context.Context, req *getmessage.Request, from Positi
 		return s.explained(err)
 	}
 	if at.report != nil {
-		return fmt.Errorf("resume %s/%d %w", req.Topic, req.QueueID, at.report)
+		return fmt.Errorf("resume %.300s/%d %w", req.Topic, req.QueueID, at.report)
 	}
 	return nil
 }

@@ -113,7 +113,7 @@ func (s *Store) tryPull(ctx context.Context, req *getmessage.Request, b *getmess
 	mark.Generation = cmp.Or(read, mark.Generation) // a deleted queue leaves the table
 	switch b.Status {
 	case getmessage.NoMatchedLogicQueue:
-		return false, fmt.Errorf("pull: %w: %q/%d", ErrUnknownQueue, req.Topic, req.QueueID)
+		return false, fmt.Errorf("pull: %w: %.300q/%d", ErrUnknownQueue, req.Topic, req.QueueID)
 	case getmessage.OffsetTooSmall:
 		b.NextOffset = b.MinOffset // on a slave, too
 	case getmessage.MessageWasRemoving:

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/record"
+	"github.com/warmlog/warmlog/internal/store/trim"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
@@ -61,7 +61,7 @@ func (e *MovedError) Unwrap() error { return ErrMoved }
 func (c *Commit) check() error {
 	var fault string
 	switch {
-	case !consumequeue.Valid([]byte(c.Topic), c.QueueID):
+	case !trim.IsQueueName(c.Topic, c.QueueID):
 		fault = fmt.Sprintf("Topic and Commit.QueueID name no queue: %.300q/%d", c.Topic, c.QueueID)
 	case c.Group == "" || len(c.Group) > parts.MaxGroupBytes:
 		fault = fmt.Sprintf("Group %.300q must have 1 to %d bytes", c.Group, parts.MaxGroupBytes)

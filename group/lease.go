@@ -41,7 +41,9 @@ func (l Lease) String() string {
 
 // ParseLease returns the receipt for the text of [Lease.String], without Attempt, Until and Holder.
 func ParseLease(handle string) (l Lease, err error) {
-	if _, err := fmt.Sscanf(handle, "%d.%d.%d.%x", &l.QueueID, &l.Offset, &l.Token, &l.Topic); err != nil || l.String() != handle {
+	const maxHandle = 64 + 2*message.MaxTopic // the scan would copy a longer one several times
+	_, err = fmt.Sscanf(handle[:min(len(handle), maxHandle)], "%d.%d.%d.%x", &l.QueueID, &l.Offset, &l.Token, &l.Topic)
+	if err != nil || l.String() != handle {
 		return Lease{}, fmt.Errorf("invalid lease %.80q", handle)
 	}
 	return l, nil
@@ -58,7 +60,7 @@ func (g *Group) find(st *journal.State, l Lease) (journal.Key, journal.Row, erro
 }
 
 func (g *Group) stale(topic string, queueID int32, offset int64) error {
-	return fmt.Errorf("%w: group %s, offset %d of %s/%d", ErrStale, g.name, offset, topic, queueID)
+	return fmt.Errorf("%w: group %s, offset %d of %.300s/%d", ErrStale, g.name, offset, topic, queueID)
 }
 
 // Ack acknowledges messages, and returns when that has the store's durability, and the replicas that keep up.

@@ -174,7 +174,10 @@ var ErrInvalid = errors.New("invalid message")
 // MaxQueueID is the highest queue id that can be appended to.
 const MaxQueueID = 1<<20 - 1
 
-// Validate reports every reason why a message cannot be stored, in one error that is an [ErrInvalid]:
+// maxFaults limits the reasons in an error of Validate, because each of any number of properties can be invalid.
+const maxFaults = 8
+
+// Validate reports the reasons why a message cannot be stored, up to eight in one error that is an [ErrInvalid]:
 //
 //   - the topic is empty, not UTF-8, longer than [MaxTopic] bytes, or no valid name of a directory
 //   - the queue id is below 0 or above [MaxQueueID]
@@ -188,7 +191,11 @@ func (m *Message) Validate(withCRC bool) error {
 		return fmt.Errorf("%w: it is nil", ErrInvalid)
 	}
 	var faults []error
-	fault := func(format string, args ...any) { faults = append(faults, fmt.Errorf(format, args...)) }
+	fault := func(format string, args ...any) {
+		if len(faults) < maxFaults {
+			faults = append(faults, fmt.Errorf(format, args...))
+		}
+	}
 	switch t := m.Topic; {
 	case t == "":
 		fault("topic is empty")
@@ -210,7 +217,7 @@ func (m *Message) Validate(withCRC bool) error {
 			fault("property %q is the store's to assign", name)
 		}
 		if name == "" || separates(name) || separates(value) {
-			fault("property %q=%q has no name or holds a separator or zero byte", name, value)
+			fault("property %.40q=%.40q has no name or holds a separator or zero byte", name, value)
 		}
 	}
 	if m.Keys != "" {
@@ -225,7 +232,7 @@ func (m *Message) Validate(withCRC bool) error {
 	keys, tags := m.Keys, m.Tags
 	once := func(known *string, p Property) {
 		if *known != "" && *known != p.Value {
-			fault("%s is both %q and %q", p.Name, *known, p.Value)
+			fault("%s is both %.40q and %.40q", p.Name, *known, p.Value)
 		}
 		*known = p.Value
 	}

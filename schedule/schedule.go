@@ -231,7 +231,8 @@ func (s *Scheduler) Append(ctx context.Context, m *message.Message, at time.Time
 	case m == nil:
 		return 0, stored, fmt.Errorf("%w: it is nil", warmlog.ErrInvalid)
 	case m.Topic == warmlog.JournalTopic || m.SysFlag&message.SysFlagPrepared != 0:
-		return 0, stored, fmt.Errorf("%w: cannot schedule for Topic %s with SysFlag %#x", warmlog.ErrInvalid, m.Topic, m.SysFlag)
+		const format = "%w: cannot schedule for Topic %.300s with SysFlag %#x"
+		return 0, stored, fmt.Errorf(format, warmlog.ErrInvalid, m.Topic, m.SysFlag)
 	case at.Sub(now) > s.o.MaxDelay:
 		return 0, stored, fmt.Errorf("%w: delay is %v, Options.MaxDelay %v", warmlog.ErrInvalid, at.Sub(now), s.o.MaxDelay)
 	}

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/store/age"
 	"github.com/warmlog/warmlog/internal/store/trim"
 )
@@ -70,7 +69,7 @@ func (l Limits) Validate() []error {
 // checkConsumedTopic returns what is wrong with an entry of TrimConsumed, or "".
 func checkConsumedTopic(topic string) string {
 	switch {
-	case !consumequeue.Valid([]byte(topic), 0):
+	case !trim.IsQueueName(topic, 0):
 		return "is not the name of a topic"
 	case trim.IsSystemTopic(topic):
 		return "is a topic of waiting work, which cannot be trimmed"
@@ -81,7 +80,7 @@ func checkConsumedTopic(topic string) string {
 // checkTopicAge returns what is wrong with an entry of TopicMaxAge, or "".
 func checkTopicAge(topic string, age time.Duration) string {
 	switch {
-	case !consumequeue.Valid([]byte(topic), 0):
+	case !trim.IsQueueName(topic, 0):
 		return "is not the name of a topic"
 	case trim.IsSystemTopic(topic):
 		return "is a topic of waiting work, which has no age of its own"

@@ -3,6 +3,7 @@ package trim
 import (
 	"strings"
 
+	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
@@ -13,6 +14,11 @@ const (
 	MarkTopic  = "RMQ_SYS_TRANS_OP_HALF_TOPIC" // lists the half messages that have ended
 	wheelTopic = "rmq_sys_wheel_timer"
 )
+
+// IsQueueName is [consumequeue.Valid] for the input of a user, which it does not copy if that is too long.
+func IsQueueName(topic string, id int32) bool {
+	return len(topic) <= message.MaxTopic && consumequeue.Valid([]byte(topic), id)
+}
 
 // IsSystemTopic reports whether a topic contains waiting work or its state. Such a topic has no point and no age of its
 // own: a missing record would lose or repeat that work.
