@@ -74,7 +74,8 @@ var (
 	ErrFailed = commitlog.ErrFailed
 
 	// ErrNoSpace: the disk has no space for the message, or no inodes for the files of its queue. Nothing was written.
-	// Appends succeed again as soon as there is space: see docs/retention.md#when-the-disk-is-full.
+	// Appends succeed again as soon as there is space: see docs/retention.md#when-the-disk-is-full. If a queue or the
+	// size of the segments keeps the limits from freeing the disk, the error names that cause and its remedies.
 	//
 	// A store with a node or a scheduler refuses producers before the disk is full, so that the writers which drain it
 	// can go on. Producers leave the size of the waiting messages, a margin, and one segment for the results of

@@ -50,6 +50,11 @@ const (
 	// Remedy: Move backups to another disk. Look for snapshots, and for processes that keep deleted files open.
 	KeptShared = "kept-shared"
 
+	// KeptQueue: the log has taken half of the disk space that it can get, and still grows, because the named queue has
+	// messages in the oldest segment. The last messages of a quiet queue never exceed a limit of count or bytes.
+	// Remedy: Trim that queue, give its topic an age, or add an archive. See docs/retention.md#getting-the-disk-back.
+	KeptQueue = "kept-queue"
+
 	// ProgressUnsaved: a work queue has found no disk space to record which messages are taken and acknowledged, and
 	// keeps that in memory only. A crash or fail-over would repeat those messages.
 	// Remedy: Free space, or let the groups consume.

@@ -35,6 +35,32 @@ const (
 	minIndexEntries = 16 << 10
 )
 
+// Retention frees a disk only by whole segments, and never by the one that is being written. So the disk must hold
+// several of them, or no limit can keep it from filling up.
+const (
+	// ampleForSegments is the size of a disk in bytes from which on its segments have RocketMQ's size.
+	ampleForSegments = 4 * layout.RocketMQSegmentSize
+	// segmentShare is the part of a smaller disk that a segment may take.
+	segmentShare = 8
+	// recordOverhead is more than a record has besides its body, together with the records that accompany it.
+	recordOverhead = 64 << 10
+)
+
+// newSegmentSize returns the size of the segments of a new log in bytes, unless a limit or a master has another one.
+// It returns 0 if the user has chosen the size.
+func (s *Store) newSegmentSize() int64 {
+	if s.options.SegmentSize != 0 {
+		return 0
+	}
+	disk := s.diskOf(s.paths.CommitLog()).All
+	if disk == 0 || disk >= ampleForSegments {
+		return layout.RocketMQSegmentSize
+	}
+	body := min(int64(s.options.MaxBody), layout.RocketMQSegmentSize)
+	record := (body + 2*recordOverhead - 1) / recordOverhead * recordOverhead // whole pages on any machine
+	return min(max(entriesIn(disk/segmentShare, 1, 1), record), layout.RocketMQSegmentSize)
+}
+
 // entriesIn returns the number of entries of a size that fit into some bytes, rounded down to a power of two.
 func entriesIn(bytes, entrySize, minEntries int64) int64 {
 	return 1 << (bits.Len64(uint64(max(bytes/entrySize, minEntries))) - 1)

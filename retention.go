@@ -120,7 +120,8 @@ type Retention struct {
 	// The section Callbacks of the package comment says which methods of the store the function may call.
 	Readers func(topic string, queueID int32) iter.Seq2[string, int64]
 	// Interval is the time between checks of the ages, MaxBytes and TrimConsumed. 0: 10 s. File systems are measured
-	// every second or more often.
+	// every second or more often. A check comes early if a new segment begins after the log has grown by a quarter of
+	// the free space, and each second while producers are refused for lack of space.
 	Interval time.Duration
 	// TopicMaxAge replaces MaxAge for the topics that it names, by a shorter or a longer one. An entry of 0 keeps its
 	// topic for ever. The store copies the map.
@@ -135,6 +136,7 @@ type Retention struct {
 	// expire, at the MaxAge of a slave if that keeps their history, but free no space. Stats.KeptBy names the
 	// long-lived topic. MaxBytes and DeleteAbove delete it nevertheless. Each node deletes segments by its own limits,
 	// so give slaves the same map. A slave that does not know of a long-lived topic deletes its messages at MaxAge.
+	// With an archive, such a topic keeps no segment beyond MaxAge: see Archive.FreeSegments.
 	TopicMaxAge map[string]time.Duration
 	// TrimConsumed names the topics whose messages go once all groups have consumed them. At each check, the master
 	// trims each of their queues up to its slowest group: see [Store.Trim]. The other limits still apply. The store
@@ -309,7 +311,7 @@ func (s *Store) openRetention() error {
 		Queues: s.view.Recorded(), Trims: s.trims, States: s.states, Archive: s.archiver,
 		Timeline: s.timeline, Records: s.bulkRecords(), Trimmer: retentionHost{s},
 		Progress: s.groups, NodeGroups: parts.SetupOf(o).NodeGroups, KeyWindow: o.Deduplication.Window,
-		Paused: o.PauseRetention, FixedSegmentSize: o.SegmentSize != 0, Closing: s.run.Done(),
+		Paused: o.PauseRetention, NewSegmentSize: s.newSegmentSize(), Closing: s.run.Done(),
 		HasCrashed:     s.recovered.Plan.Unclean,
 		Inherited:      s.state.Last().Inherited,
 		Expiring:       retentionEvent(o.Events.Expiring, publicExpired),
@@ -317,6 +319,9 @@ func (s *Store) openRetention() error {
 		UnreadExpiring: retentionEvent(o.Events.UnreadExpiring, publicMessages),
 		UnreadExpired:  retentionEvent(o.Events.unreadExpired(), publicMessages),
 	}, retention.Limits(o.Retention))
+	if err == nil {
+		wake.Of(s.appender).Entered = s.retention.NoteGrowth
+	}
 	return err
 }
 

@@ -8,6 +8,7 @@ import (
 	"math"
 	"os"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -299,6 +300,9 @@ func (a *Appender) append(records []Record, now int64, buffered bool) (err error
 		a.rollLocked(int64(len(r.Data)), buffered)
 		a.mu.inBatch = r.Continues && i < len(records)-1
 		a.stampLocked(r)
+		if buffered {
+			a.growBufferLocked(records[i:])
+		}
 		a.copyLocked(r.Data, int64(len(r.Data)), buffered)
 	}
 	return nil
@@ -333,18 +337,36 @@ func (a *Appender) nextBaseLocked() int64 {
 
 // copyLocked appends a record or blank that takes n bytes of the current segment.
 func (a *Appender) copyLocked(b []byte, n int64, buffered bool) {
-	seg := a.mu.cur
 	if buffered {
-		if last := len(a.mu.chunks) - 1; last < 0 || a.mu.chunks[last].seg != seg {
-			a.mu.chunks = append(a.mu.chunks, chunk{seg, a.mu.pos, chunkBuffers.Get().(*[]byte)})
-			a.buffering.Store(true)
-		}
-		data := a.mu.chunks[len(a.mu.chunks)-1].data
+		data := a.bufferLocked()
 		*data = append(*data, b...)
 	} else {
-		a.storeLocked(seg, b)
+		a.storeLocked(a.mu.cur, b)
 	}
 	a.advanceLocked(n, buffered)
+}
+
+// bufferLocked returns the buffer for the next bytes of the current segment.
+func (a *Appender) bufferLocked() *[]byte {
+	if last := len(a.mu.chunks) - 1; last < 0 || a.mu.chunks[last].seg != a.mu.cur {
+		a.mu.chunks = append(a.mu.chunks, chunk{a.mu.cur, a.mu.pos, chunkBuffers.Get().(*[]byte)})
+		a.buffering.Store(true)
+	}
+	return a.mu.chunks[len(a.mu.chunks)-1].data
+}
+
+// growBufferLocked makes room for all of some records if the buffer has none for the first. Growing in steps would
+// allocate six times the size of a large batch.
+func (a *Appender) growBufferLocked(records []Record) {
+	data := a.bufferLocked()
+	if len(*data)+len(records[0].Data) <= cap(*data) {
+		return
+	}
+	bytes := 0
+	for i := range records {
+		bytes += len(records[i].Data)
+	}
+	*data = slices.Grow(*data, bytes)
 }
 
 // advanceLocked moves the end of the log past a complete record or blank.
@@ -403,6 +425,9 @@ func (a *Appender) enterLocked() {
 	a.log.add(w.Segment)
 	a.mu.cur = w
 	a.mu.dirty = append(a.mu.dirty, w)
+	if entered := wake.Of(a).Entered; entered != nil {
+		entered()
+	}
 }
 
 // SetSegmentSize sets the size of the segments of a log that has none yet. Nothing may be appended at the same time.
@@ -415,6 +440,7 @@ func (a *Appender) SetSegmentSize(n int64) error {
 	case a.mu.cur != nil || len(l.Segments()) > 0:
 		return fmt.Errorf("%s: segments have %d bytes, not %d: %w", l.dir, l.SegmentSize(), n, layout.ErrFileSize)
 	}
+	a.prepared.reset() // a probe of the disk may have prepared a segment
 	a.log.size.Store(n)
 	return nil
 }

@@ -17,7 +17,7 @@ import (
 // ErrNoSpace is returned if the disk has no space for a record. The log is unchanged, and a later append may succeed.
 var ErrNoSpace = reserve.ErrNoSpace
 
-const defaultSegmentSize = 1 << 30 // RocketMQ's default
+const defaultSegmentSize = layout.RocketMQSegmentSize
 
 // segmentWriter is a segment that is open for writing.
 type segmentWriter struct {

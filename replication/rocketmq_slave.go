@@ -63,6 +63,7 @@ func (n *Node) followRocketMQ(ctx context.Context, l *link) error {
 	if err := n.log.SetVisibleLimit(math.MaxInt64); err != nil {
 		return err
 	}
+	n.takeRocketMQSegmentSize()
 	s, err := n.request(l, ends.Written)
 	if err == nil {
 		err = n.compareEnd(ctx, l.peer, ends.Written)

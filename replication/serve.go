@@ -135,7 +135,7 @@ func (n *Node) check(h *hello) error {
 		return fmt.Errorf("its name or address has more than %d bytes", maxName)
 	case n.o.Lease != nil && h.ID == n.state.get().ID:
 		return &refusal{Reason: "its store is a copy of this one, with the same identity", Copied: true}
-	case h.SegmentSize != 0 && n.log.Ends().Written > 0 && h.SegmentSize != n.log.SegmentSize():
+	case n.hasOtherSegments(h):
 		return fmt.Errorf("its segments have %d bytes, this node's %d", h.SegmentSize, n.log.SegmentSize())
 	case h.Min < 0 || h.End < h.Min:
 		return fmt.Errorf("its log begins at %d and ends at %d", h.Min, h.End)

@@ -48,20 +48,21 @@ func (c *copier) start(ctx context.Context, w *welcome) error {
 	if c.purpose == toFollow && !w.KnowsArchives && n.hasArchive() {
 		return fmt.Errorf("%w by this node: %w", ErrRefused, errArchiveRelease)
 	}
-	if c.purpose == toFollow || w.From < w.End || w.StartOver && w.From > 0 { // a blank replica has no segment size yet
-		if err := log.SetSegmentSize(w.SegmentSize); err != nil {
-			return fmt.Errorf("the other log has %w", err)
+	ends := log.Ends()
+	mayLoseAll := ends.Written > ends.Min && (w.From == 0 || w.StartOver)
+	if !mayLoseAll {
+		if err := c.takeSegmentSize(ctx, w); err != nil {
+			return err
 		}
 	}
-	if err := w.Same.compare(log); err != nil {
+	if err := cmp.Or(w.Same.compare(log), ends.Failed); err != nil {
 		return err
-	}
-	ends := log.Ends()
-	if ends.Failed != nil {
-		return ends.Failed
 	}
 	c.link.supplies.beforeWelcome(w)
 	if err := c.accept(ctx, w); err != nil {
+		return err
+	}
+	if err := c.takeSegmentSize(ctx, w); err != nil { // the abandoned records are gone now
 		return err
 	}
 	if c.purpose == toFollow {

@@ -27,6 +27,7 @@ location. Parameters follow it as in a URL, such as '/mnt/archive?max-age=90d&gr
   max-delay          upload messages after this time although they fill no object (default 10m)
   grace              how long an object stays after its last use (default 1d)
   delete-unarchived  on a full disk, lose messages that the archive lacks, to accept new ones
+  free-segments      let long-lived topics leave the disk, in an archive that release 0.6 began
   endpoint, region   of S3, such as endpoint=https://storage.example.com
 
 Credentials for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or from the other
@@ -80,6 +81,7 @@ func parseLocation(text string) (o warmlog.Archive, err error) {
 // takeParameters moves the parameters into an option, except for those of S3.
 func takeParameters(parameters url.Values, o *warmlog.Archive) error {
 	durations := map[string]*time.Duration{"max-age": &o.MaxAge, "max-delay": &o.MaxDelay, "grace": &o.Grace}
+	switches := map[string]*bool{"delete-unarchived": &o.DeleteUnarchived, "free-segments": &o.FreeSegments}
 	for _, name := range slices.Sorted(maps.Keys(parameters)) {
 		switch value := parameters.Get(name); {
 		case len(parameters[name]) > 1:
@@ -92,15 +94,15 @@ func takeParameters(parameters url.Values, o *warmlog.Archive) error {
 				return fmt.Errorf("%s must be a duration such as 30s, 12h or 90d", name)
 			}
 			*durations[name] = d
-		case name == "delete-unarchived":
+		case switches[name] != nil:
 			meaning := booleans[strings.ToLower(value)]
 			if value != "" && meaning == "" {
-				return errors.New("delete-unarchived must be true or false")
+				return fmt.Errorf("%s must be true or false", name)
 			}
-			o.DeleteUnarchived = meaning != "false"
+			*switches[name] = meaning != "false"
 		default:
 			return errors.New("an archive has only the parameters max-age, max-delay, grace, delete-unarchived, " +
-				"endpoint and region; credentials belong in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+				"free-segments, endpoint and region; credentials belong in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
 		}
 		delete(parameters, name)
 	}

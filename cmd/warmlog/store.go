@@ -89,7 +89,8 @@ type storeFlags struct {
 func (f *storeFlags) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.BoolVar(&f.flushed, "flushed", false, "sync messages to disk before they are acknowledged")
-	flags.Var(typed.Size(&f.segmentSize, 0), "segment-size", "`size` of a log segment of a new store (default 1GiB)")
+	flags.Var(typed.Size(&f.segmentSize, 0), "segment-size",
+		"`size` of a log segment of a new store (default 1GiB, less on a small disk)")
 	flags.Var(typed.Size(&f.queueFileSize, 0), "queue-file-size",
 		"`size` of a queue file of a new store (default 6000000)")
 	flags.Var(typed.Duration(&f.wait, 0), "wait", "how long to wait for another writer of the store")

@@ -9,6 +9,8 @@ type Signals struct {
 	// that was set back. The records before the physical offset have the old times, in ms since 1970. Dispatch notices
 	// a fall, too, but only after the next append may have asked for the age of a record.
 	TimeFell func(physical, from, to int64)
+	// Entered, if set before the first append, is called with the appender's lock held when a segment begins.
+	Entered func()
 }
 
 // Access is embedded in commitlog.Appender. It adds no exported name to it.

@@ -40,6 +40,7 @@ var OptionFlags = map[string][]string{
 var archiveTerms = map[string]string{
 	"Archive.Abandon":          "--archive abandon",
 	"Archive.DeleteUnarchived": "delete-unarchived in --archive",
+	"Archive.FreeSegments":     "free-segments in --archive",
 	"Archive.Grace":            "grace in --archive",
 	"Archive.MaxAge":           "max-age in --archive",
 	"Archive.MaxDelay":         "max-delay in --archive",

@@ -59,7 +59,8 @@ func (s *Settings) Table() Table {
 			"addresses of other name servers, separated by semicolons; can be repeated").
 			key("namesrvAddr").shorthand("n"),
 
-		row(Store, "segment-size", size(&s.SegmentSize), "`size` of a log segment of a new store (default 1GiB)").
+		row(Store, "segment-size", size(&s.SegmentSize),
+			"`size` of a log segment of a new store (default 1GiB, less on a small disk)").
 			key("mappedFileSizeCommitLog"),
 		row(Store, "flushed", toggle(&s.Flushed), "sync messages to disk before they are acknowledged").
 			keys(choiceKey("flushDiskType", &s.Flushed, "SYNC_FLUSH", "ASYNC_FLUSH")),

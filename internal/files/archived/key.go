@@ -13,6 +13,19 @@ type ID uint64
 // NewID returns an ID that is not 0.
 func NewID() ID { return ID(rand.Uint64() | 1) }
 
+// The ID of a log begins with logMark, unless release 0.6 has chosen it. Unlike a field of the head, the mark outlasts
+// a master of 0.6, the loss of the log's records, and a restore.
+const (
+	logMark     ID = 0x07a7c1
+	logMarkFrom    = 40 // the number of random bits
+)
+
+// NewLogID returns the ID for the log of a new archive.
+func NewLogID() ID { return logMark<<logMarkFrom | NewID()&(1<<logMarkFrom-1) }
+
+// FreesSegments reports whether the archive of a log was begun under the rule of warmlog.Archive.FreeSegments.
+func (id ID) FreesSegments() bool { return id>>logMarkFrom == logMark }
+
 func (id ID) String() string { return fmt.Sprintf("%016x", uint64(id)) }
 
 // MarshalText implements [encoding.TextMarshaler].

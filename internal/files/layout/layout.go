@@ -91,6 +91,9 @@ func (s Store) in(name string) string { return filepath.Join(string(s), name) }
 
 const offsetDigits = 20
 
+// RocketMQSegmentSize is the default size of a segment in RocketMQ, in bytes.
+const RocketMQSegmentSize = 1 << 30
+
 // FileName returns the name of the segment or queue file whose first byte has an offset.
 func FileName(offset int64) string { return fmt.Sprintf("%0*d", offsetDigits, offset) }
 

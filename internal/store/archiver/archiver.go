@@ -48,6 +48,7 @@ type Settings struct {
 	Grace            time.Duration
 	DeleteUnarchived bool
 	Abandon          bool
+	FreeSegments     bool
 }
 
 const defaultMaxDelay, defaultGrace = 10 * time.Minute, 24 * time.Hour

@@ -198,7 +198,7 @@ func (w *writer) begin(ctx context.Context) error {
 	case head.Exists():
 		w.setOffered(head, w.term)
 	default:
-		head = archived.Head{Log: archived.NewID(), Start: logMin, End: logMin}
+		head = archived.Head{Log: archived.NewLogID(), Start: logMin, End: logMin}
 	}
 	base, err := w.client.Load(ctx, head)
 	if err == nil {

@@ -17,6 +17,7 @@ const (
 	KeptUnread      Name = "kept-unread"
 	KeptJournal     Name = "kept-journal"
 	KeptShared      Name = "kept-shared"
+	KeptQueue       Name = "kept-queue"
 	ProgressUnsaved Name = "progress-unsaved"
 	ResultsTooLarge Name = "results-too-large"
 	ClockDoubtful   Name = "clock-doubtful"
@@ -62,7 +63,8 @@ func (c Condition) Refuses() bool {
 // isWarning reports whether the store still works without restrictions.
 func (c Condition) isWarning() bool {
 	switch c.Name {
-	case DiskWarning, DiskCleaning, IndexLagging, DeduplicationShortened, AgesUnknown, KeptUnarchived, ArchiveForked:
+	case DiskWarning, DiskCleaning, IndexLagging, DeduplicationShortened, AgesUnknown, KeptUnarchived, ArchiveForked,
+		KeptQueue:
 		return true
 	}
 	return false

@@ -8,7 +8,7 @@
 //
 // condition.go says which conditions are warnings, and which refuse appends. disk.go measures the file systems,
 // blocked.go tracks files that make appends fail, and backlog.go limits the queue entries in memory. probe.go sets
-// conditions while no producer sends.
+// conditions while no producer sends. remedy.go tells a refused producer the way out of a full disk.
 //
 // Crash: the package stores nothing. After a restart the disks are measured again, and the failure is forgotten.
 //
@@ -82,6 +82,9 @@ func (m *Monitor) Start(appender *commitlog.Appender) { m.appender = appender }
 
 // Update sets a condition with a cause, or clears it if the cause is nil.
 func (m *Monitor) Update(name Name, path string, cause error) {
+	if cause != nil && (name == NoSpace || name == DiskFull) {
+		cause = m.ExplainNoSpace(cause)
+	}
 	c := Condition{Name: name, Path: path, Err: cause}
 	wasSet := m.replace(c)
 	// The lock is not held here: the handler of the logger may ask for the conditions.

@@ -31,6 +31,7 @@ type Coverage struct {
 	Start, End int64         // physical offsets between which it has all messages
 	MaxAge     time.Duration // 0: no limit
 	MayLose    bool          // the user prefers a loss to a full disk
+	Frees      bool          // see [run.leftToArchive]
 }
 
 func (c Coverage) lacks(e *Expired) bool { return c.IsUsed && c.End < e.end() }
@@ -52,13 +53,34 @@ func (f *findings) awaitsArchive() bool {
 	return f.archive.lacks(&f.oldest) && !(f.archive.MayLose && needsSpace)
 }
 
+// leftToArchive returns a function that reports whether the messages of a topic keep the oldest segment no longer,
+// because the archive has them. The age of a topic then applies in the archive, and Limits.MaxAge to the local log.
+// Before that age, only the topics with a limit make room on a disk that is short of space: a user who has set no limit
+// expects searches by key to find all messages.
+func (r *run) leftToArchive(f *findings) func(topic string) bool {
+	isArchived := f.archive.Frees && f.archive.has(&f.oldest)
+	if !isArchived || f.isExpired() {
+		return func(string) bool { return isArchived }
+	}
+	isShort := r.isRunningShort()
+	return func(topic string) bool { return isShort && r.hasLimit(topic) }
+}
+
+// hasLimit reports whether a topic has a limit of its own.
+func (r *run) hasLimit(topic string) bool {
+	_, hasSize := r.origin.topics.Sizes[topic]
+	return hasSize || r.ownAge(topic) > 0 || slices.Contains(r.applied.TrimConsumed, topic)
+}
+
 // leaveToArchive prepares the deletion of the oldest segment. It returns false if a truncation has taken back the
 // record of its upload. It is called within Host.WhileOpen.
 func (r *run) leaveToArchive(ctx context.Context, f *findings) (bool, error) {
 	if r.options.Archive == nil {
 		return true, nil
 	}
-	if f.archive = r.coverage(ctx); f.awaitsArchive() {
+	f.archive = r.coverage(ctx)
+	needsArchive := f.topics != nil && f.topics.isLeftToArchive
+	if f.awaitsArchive() || needsArchive && !f.archive.has(&f.oldest) {
 		return false, nil
 	}
 	if err := r.options.Archive.BeforeExpiry(ctx, f.oldest.end()); err != nil {

@@ -47,11 +47,7 @@ func (r *run) inspectTopics(ctx context.Context, f *findings) (err error) {
 		rewind: o.Dispatcher.LastRewind(), tombstones: o.Queues.Tombstones(), checkpointed: o.Checkpoints.Offset(),
 	}
 	if !f.haveAllExpired() {
-		counts := func(topic string) bool { return r.isLiveTopic(topic) && !f.hasExpired(topic) }
-		f.topics.keeper, err = r.findKeeper(ctx, f.oldest.end(), counts)
-		if err == nil && f.topics.keeper == "" && !o.Dispatcher.AllQueuesKnown() {
-			f.topics.keeper, err = r.scanForKeeper(ctx, &f.oldest, counts)
-		}
+		err = r.inspectKeeper(ctx, f)
 	}
 	if err != nil || f.topics.keeper != "" || r.isBeingCopied(f.oldest.end()) {
 		return err
@@ -63,6 +59,28 @@ func (r *run) inspectTopics(ctx context.Context, f *findings) (err error) {
 		f.topics.isUnused = !r.mayHoldKeys(ctx, &f.oldest)
 		return nil
 	})
+}
+
+// inspectKeeper adds the keeper of the oldest segment to the findings.
+func (r *run) inspectKeeper(ctx context.Context, f *findings) (err error) {
+	t := f.topics
+	find := func(counts func(topic string) bool) {
+		t.keeper, err = r.findKeeper(ctx, f.oldest.end(), counts)
+		if err == nil && t.keeper == "" && !r.options.Dispatcher.AllQueuesKnown() {
+			t.keeper, err = r.scanForKeeper(ctx, &f.oldest, counts)
+		}
+		t.keeperQueue = r.lastKeeper.ID
+	}
+	isLive := func(topic string) bool { return r.isLiveTopic(topic) && !f.hasExpired(topic) }
+	if find(isLive); err != nil || t.keeper == "" {
+		return err
+	}
+	// The first search shows whether the segment has any message. If it has none, other nodes need not keep theirs.
+	if isLeft := r.leftToArchive(f); isLeft(t.keeper) {
+		find(func(topic string) bool { return isLive(topic) && !isLeft(topic) })
+		t.isLeftToArchive = true
+	}
+	return err
 }
 
 // isLiveTopic reports whether the messages that a topic shows keep their segment. The keep point of the journal decides
@@ -127,6 +145,7 @@ func (r *run) scanForKeeper(ctx context.Context, e *Expired, counts func(topic s
 			return err
 		}
 		keeper, r.lastLive = string(v.Topic()), pos
+		r.lastKeeper = consumequeue.Named{Topic: keeper, ID: v.QueueID()}
 		return errFound
 	}
 	starts := []int64{e.From}

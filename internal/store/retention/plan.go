@@ -48,8 +48,14 @@ func (f *findings) needsSpace() bool {
 	return f.isTooLarge() || f.diskExcess > 0 && f.noGain == nil || f.isShortOfSpace || f.lacksRoom
 }
 
-// whyUnused is the reason for deleting a segment that exceeds no limit.
-const whyUnused = "all its messages were trimmed or have expired, or their queues were deleted"
+// These are the reasons for deleting a segment that exceeds no limit.
+const (
+	whyUnused   = "all its messages were trimmed or have expired, or their queues were deleted"
+	whyArchived = "disk space is short, and the archive has its remaining messages"
+)
+
+// isWithinLimits reports whether the segment would go although it exceeds no limit.
+func (p plan) isWithinLimits() bool { return p.why == whyUnused || p.why == whyArchived }
 
 // whyOlder returns the reason for removing what exceeds an age.
 func whyOlder(age time.Duration) string { return fmt.Sprintf("older than %v", age) }
@@ -68,7 +74,9 @@ func makePlan(f *findings) plan {
 	case f.isExpired() && !f.isOutlived():
 		p.why = whyOlder(f.limits.MaxAge)
 	case f.topics != nil && f.topics.isUnused && !isForced:
-		p.why = whyUnused
+		if p.why = whyUnused; f.topics.isLeftToArchive {
+			p.why = whyArchived
+		}
 	case f.isTooLarge():
 		p = plan{why: fmt.Sprintf("log larger than %d bytes", f.limits.MaxBytes), forced: true}
 	case f.diskExcess > 0:

@@ -48,6 +48,8 @@ type run struct {
 	lacksRoom bool
 	// copyDeadline ends the wait for connected slaves: see maxCopyWait. It is zero before the first one.
 	copyDeadline time.Time
+	// hasFreed is set once the run has deleted a segment.
+	hasFreed bool
 	// kept are the findings on the segment that has stayed, or nil.
 	kept *findings
 	// queuesErr is the last failure to read or trim a queue. It does not keep the other limits from applying.
@@ -67,6 +69,7 @@ func (m *Manager) Run(ctx context.Context) ([]Expired, error) {
 	if err := m.updateAges(); err != nil {
 		return nil, err
 	}
+	m.lastRun.Store(&lastRun{time.Now(), m.options.Appender.End()})
 	r := &run{Manager: m}
 	r.applied, r.origin = m.limitsWithOrigin()
 	if err := r.begin(ctx); err != nil {
@@ -92,7 +95,7 @@ func (m *Manager) Run(ctx context.Context) ([]Expired, error) {
 	} else if !r.isIndexExpired && r.options.Log.Min() > 0 { // its expired keys may leave no room for another segment
 		err = r.options.Host.WhileOpen(r.expireIndex)
 	}
-	return all, cmp.Or(err, r.finishTrims(ctx, len(all) > 0), ctx.Err())
+	return all, cmp.Or(err, r.finishTrims(ctx), ctx.Err())
 }
 
 // trimQueues applies the limits of single topics.
@@ -115,6 +118,7 @@ func (r *run) deleteSegments(ctx context.Context, all []Expired) ([]Expired, err
 			break
 		}
 		r.diskExcess -= deleted.Bytes
+		r.freedAt, r.hasFreed = r.options.Appender.End(), true
 		all = append(all, *deleted)
 		if err := r.notify(r.options.Expired, *deleted); err != nil {
 			return all, err
@@ -188,14 +192,15 @@ func (r *run) saveTimeline() {
 }
 
 // finishTrims expires the messages that the deletion of segments has left, notes which topic keeps the oldest segment,
-// and saves the trim points. hasFreed is set if the run has deleted a segment.
-func (r *run) finishTrims(ctx context.Context, hasFreed bool) error {
+// and saves the trim points.
+func (r *run) finishTrims(ctx context.Context) error {
 	o := &r.options
 	r.keptBy.Store(new(r.kept.keptBy()))
+	r.updateCondition(health.KeptQueue, r.explainFilling())
 	if !r.removesMessages() {
 		return r.queuesErr
 	}
-	if hasFreed && errors.Is(r.queuesErr, commitlog.ErrNoSpace) {
+	if r.hasFreed && errors.Is(r.queuesErr, commitlog.ErrNoSpace) {
 		r.queuesErr = r.trimQueues(ctx)
 	}
 	// The other topics cannot wait for their segment, unless they live on in the archive.
@@ -275,7 +280,7 @@ func (r *run) handleOldest(ctx context.Context) (*Expired, error) {
 			r.updateCondition(health.KeptUnread, nil)
 			end := r.options.Appender.End()
 			// Without an age, only the gain of a round keeps the scheduler from copying its copies in each run.
-			err = r.inspectJournal(ctx, f, p.forced || p.why == whyUnused)
+			err = r.inspectJournal(ctx, f, p.forced || p.isWithinLimits())
 			if r.diskExcess > 0 { // copies take a part of the space that the segment frees
 				r.diskExcess += r.options.Appender.End() - end
 			}
@@ -288,7 +293,7 @@ func (r *run) handleOldest(ctx context.Context) (*Expired, error) {
 			}
 		default:
 			r.kept = f
-			if p.why == whyUnused { // it exceeds no limit, so no condition reports it
+			if p.isWithinLimits() { // no condition reports it
 				p.step = keepWithinLimits
 			}
 			return nil, r.keepSegment(ctx, f, p.step)

@@ -43,6 +43,7 @@ func (m *Manager) NoteRefusal() {
 	if m.hasSpared.Swap(false) {
 		m.Wake()
 	}
+	m.NoteGrowth()
 }
 
 // findSpared returns the limits that spare the oldest segment. readers are the groups of all queues, and the findings
