@@ -76,6 +76,7 @@ func (s *Store) Append(ctx context.Context, m *message.Message) (Appended, error
 func (s *Store) appendOne(ctx context.Context, m *message.Message, d Durability) (at Appended, err error) {
 	b := batches.Get().(*appendBatch)
 	defer b.giveBack()
+	ctx, b.ended = s.admitContext(ctx)
 	if err = s.submit(ctx, b, d, nil, m); err == nil {
 		b.place(0, &at)
 		at.Replicas, err = s.commitAll(ctx, b.end, b.replicas, d)
@@ -170,6 +171,7 @@ func (s *Store) write(ctx context.Context, b *appendBatch, ms ...*message.Messag
 	}
 	if err != nil && errors.Is(err, ErrNoSpace) && slices.ContainsFunc(ms, isOfProducer) {
 		s.retention.NoteRefusal()
+		return s.health.ExplainNoSpace(err)
 	}
 	return err
 }
@@ -186,7 +188,7 @@ func isOfProducer(m *message.Message) bool {
 // append therefore prepares all it can in its own batch, in parallel with the others. There are five steps:
 //
 //  1. Admit: check that the store takes appends now, before any work is spent on the messages.
-//  2. Encode: build the records, complete but for their offsets and store times.
+//  2. Encode: check all messages, and then build the records, complete but for their offsets and store times.
 //  3. Place: ask for disk space, now that the size is known, and tie each record to its queue.
 //  4. Write: leave out duplicates. Under its lock, the appender assigns the offsets and copies the records.
 //  5. Conclude: report the result to the health monitor, and find the offset that the append must wait for.
@@ -216,6 +218,13 @@ func (s *Store) tryWrite(ctx context.Context, b *appendBatch, ms []*message.Mess
 
 // encodeRecords fills the buffer of a batch, and makes the checks that need the encoded records.
 func (s *Store) encodeRecords(ctx context.Context, b *appendBatch, ms []*message.Message, now int64) error {
+	bytes, err := s.admitMessages(b, ms)
+	if err != nil {
+		return err
+	}
+	if len(ms) > 1 { // growing in steps would allocate five times the size of a large batch
+		b.buf = slices.Grow(b.buf, bytes+len(ms)*recordSlack)
+	}
 	for _, m := range ms {
 		if err := s.encode(ctx, b, m, now); err != nil {
 			return mapfile.Explained(err)
@@ -357,17 +366,9 @@ func (s *Store) putRecords(
 	}
 }
 
-// encode adds the record of a message to a batch.
+// encode adds the record of an admitted message to a batch.
 func (s *Store) encode(ctx context.Context, b *appendBatch, m *message.Message, now int64) error {
-	if b.rule().IgnoresMaxBody && m != nil {
-		m = work.Fit(m, s.options.RecordCRC)
-	}
-	if err := m.Validate(s.options.RecordCRC); err != nil {
-		return err
-	}
-	if err := s.admitMessage(b, m); err != nil {
-		return err
-	}
+	m = s.fitted(b, m)
 	given := *m
 	if given.BornTimestamp == 0 {
 		given.BornTimestamp = now

@@ -6,7 +6,10 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/headers"
 	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -24,7 +27,8 @@ type admission struct {
 	term      int64            // in which that commit was checked
 	deleted   func([]Deletion) // if not nil, gets the tombstones of each deletion record, under the appender's lock
 	drains    bool             // see retryWithInput
-	refusal   error            // why the batch gets no disk space, so that only duplicates succeed: see tryWrite
+	ended     error            // of admitContext
+	refusal   error            // why the batch must write nothing, so that only duplicates succeed: see tryWrite
 }
 
 func (a *admission) rule() *work.Rule { return a.class.Origin.Rule() }
@@ -69,7 +73,58 @@ func (s *Store) admit(ctx context.Context, b *appendBatch, mayBeDuplicate bool) 
 		b.refusal = err
 		return nil
 	}
+	b.refusal = b.ended
 	return s.busy()
+}
+
+// recordSlack is more than a record usually has beyond its minRecordSize, such as the names of its properties.
+const recordSlack = 128
+
+// minRecordSize returns a size in bytes that the record of a message has at least.
+func minRecordSize(m *message.Message) int {
+	size := message.MinSize + len(m.Body) + len(m.Topic) + len(m.Keys) + len(m.Tags) + len(m.UniqueKey)
+	if len(m.Headers) > 0 {
+		size += headers.Size(m.Headers)
+	}
+	for _, p := range m.Properties {
+		if p.Name != headers.Property { // Headers may replace it
+			size += len(p.Name) + len(p.Value) + 1
+		}
+	}
+	return size
+}
+
+// admitMessages returns an error if a message is invalid or forbidden, or if a segment cannot hold all of them. It
+// comes before the first byte is copied, because a small input can name one large body many times. bytes is the size
+// that the records have at least.
+func (s *Store) admitMessages(b *appendBatch, ms []*message.Message) (bytes int, _ error) {
+	segment := s.log.SegmentSize()
+	for i, m := range ms {
+		m = s.fitted(b, m)
+		if err := m.Validate(s.options.RecordCRC); err != nil {
+			return 0, err
+		}
+		if err := s.admitMessage(b, m); err != nil {
+			return 0, err
+		}
+		size := minRecordSize(m)
+		switch bytes += size; {
+		case int64(size)+message.BlankSize > segment:
+			return 0, fmt.Errorf("%w: record has %d bytes, segments have %d", ErrInvalid, size, segment)
+		case int64(bytes)+message.BlankSize > segment:
+			const format = "%w: %d bytes in %d records, segments of %d"
+			return 0, appendError(ms[0], fmt.Errorf(format, commitlog.ErrTooLarge, bytes, i+1, segment))
+		}
+	}
+	return bytes, nil
+}
+
+// fitted returns a message as it is stored: see [work.Fit].
+func (s *Store) fitted(b *appendBatch, m *message.Message) *message.Message {
+	if b.rule().IgnoresMaxBody && m != nil {
+		return work.Fit(m, s.options.RecordCRC)
+	}
+	return m
 }
 
 // admitMessage returns an error if the store forbids a valid message.
@@ -81,8 +136,8 @@ func (s *Store) admitMessage(b *appendBatch, m *message.Message) error {
 	if m.UniqueKey != "" && s.window == nil {
 		return fmt.Errorf("%w: UniqueKey needs Options.Deduplication", ErrInvalid)
 	}
-	if isAccepted := b.rule().IgnoresMaxBody; m.QueueID > 0 && s.catalog != nil && !isAccepted {
-		if err := s.catalog.CheckQueue(m.Topic, m.QueueID); err != nil {
+	if isAccepted := b.rule().IgnoresMaxBody; s.catalog != nil && !isAccepted {
+		if err := s.admitQueue(m); err != nil {
 			return err
 		}
 	}
@@ -95,6 +150,20 @@ func (s *Store) admitMessage(b *appendBatch, m *message.Message) error {
 		return nil
 	}
 	return fmt.Errorf("%w: body has %d bytes, limit %d: see Options.MaxBody", ErrInvalid, n, s.options.MaxBody)
+}
+
+// admitQueue returns an error if a producer's message is for a queue that its topic must not have. A message that will
+// wait is checked now, because its delivery cannot be refused. Retries and dead letters of a broker's groups have the
+// queues that their consumers choose.
+func (s *Store) admitQueue(m *message.Message) error {
+	to := consumequeue.Named{Topic: m.Topic, ID: m.QueueID}
+	if len(m.Properties) > 0 && trim.IsSystemTopic(m.Topic) {
+		to = work.DestinationOf(m)
+	}
+	if to.ID <= 0 || work.IsRetryOrDeadLetter(to.Topic) {
+		return nil
+	}
+	return s.catalog.CheckQueue(to.Topic, to.ID)
 }
 
 // admitBytes returns how much of the reserve the encoded messages may take, or an error if they need disk space that

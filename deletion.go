@@ -75,13 +75,17 @@ func (w scope) includes(topic string, id int32) bool {
 // String describes the scope in errors.
 func (w scope) String() string {
 	if w.isTopic {
-		return w.topic
+		return fmt.Sprintf("%.300s", w.topic)
 	}
-	return fmt.Sprintf("%s/%d", w.topic, w.id)
+	return fmt.Sprintf("%.300s/%d", w.topic, w.id)
 }
 
 // deleteQueues deletes a topic or queue.
 func (s *Store) deleteQueues(ctx context.Context, what scope) error {
+	ctx, err := s.admitContext(ctx)
+	if err != nil {
+		return fmt.Errorf("delete %s: %w", what, err)
+	}
 	x, err := s.submitDeletion(ctx, what, s.Replica().Term(), nil)
 	if err != nil {
 		return err
@@ -302,7 +306,7 @@ const maxAwaitedSearch = 4096
 // mayBeAwaited reports whether messages may wait for a topic or queue. It reads them, so that it needs no scheduler. In
 // doubt it returns true: a needless tombstone does no harm while the disk has space.
 func (s *Store) mayBeAwaited(ctx context.Context, what scope) bool {
-	if !consumequeue.Valid([]byte(what.topic), what.id) {
+	if !trim.IsQueueName(what.topic, what.id) {
 		return false
 	}
 	left := int64(maxAwaitedSearch)

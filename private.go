@@ -35,3 +35,15 @@ func (p privateStore) SubmitDeletion(
 	}
 	return x.written.end, x.wait, nil
 }
+
+// SetReplicas is [Replica.SetReplicas] with a function that reports whether held would wait for the next record.
+func (p privateStore) SetReplicas(
+	admit func() error, held func(ctx context.Context, end int64) (int, error), areNeeded func() bool,
+) {
+	p.s.replicas.Store(&replicas{admit: admit, held: held, areNeeded: areNeeded})
+}
+
+// AdmitContext is called before a write that the caller then waits for: see context.go.
+func (p privateStore) AdmitContext(ctx context.Context) (context.Context, error) {
+	return p.s.admitContext(ctx)
+}

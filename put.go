@@ -49,6 +49,10 @@ type PutOptions struct {
 	// Results can be stored a second time in three cases: after a reset of the group, after a fail-over to a node of
 	// release 0.4, and if the newest record of a commit is corrupt at all nodes.
 	Commit *Commit
+	// Input, unless it is nil, makes the messages the results of a consumer that commits later by itself, such as an
+	// adapter whose handlers acknowledge. They then get the disk space that a Commit would give them, so that the
+	// consumer can drain a full disk. Input moves no group, and is ignored beside a Commit.
+	Input *Input
 }
 
 // Put appends messages one after the other, and returns their places once all are durable and enough replicas have
@@ -72,6 +76,9 @@ type PutOptions struct {
 //   - After [ErrFailed] they may be in the log, even without places: their sync can fail after the write.
 //   - If another error comes with places, the messages are in the log, and can still become durable and visible. Only
 //     the wait has failed: ctx has ended, or too few replicas have confirmed them. Readers may not find them yet.
+//
+// A ctx that has ended before the call fails no wait. If a slave would have to confirm the messages, Put returns its
+// error and writes nothing. Otherwise Put ignores it. The same holds for trims, deletions and changes of topics.
 //
 // To retry safely, give the batch or each message a UniqueKey, or set ExpectedEnd: see docs/exactly-once.md. After all
 // other errors, such as [ErrInvalid], [ErrConflict], [ErrMoved], [ErrNoSpace], [ErrBusy], [ErrRole] and [ErrClosed],
@@ -98,6 +105,9 @@ func (s *Store) tryPut(ctx context.Context, o putCall, key *batchKey, ms []*mess
 	b := batches.Get().(*appendBatch)
 	defer b.giveBack()
 	b.key, b.async = key, o.async
+	if o.async == nil {
+		ctx, b.ended = s.admitContext(ctx)
+	}
 	if o.ExpectedEnd != nil {
 		if err := checkExpected(*o.ExpectedEnd, ms); err != nil {
 			return nil, err
@@ -107,8 +117,15 @@ func (s *Store) tryPut(ctx context.Context, o putCall, key *batchKey, ms []*mess
 	if o.Commit != nil {
 		return s.putWithCommit(ctx, b, o.PutOptions, ms)
 	}
+	all := ms
+	if o.Input != nil {
+		if err := o.Input.check(); err != nil {
+			return nil, err
+		}
+		all = s.asResults(b, o.Input, ms)
+	}
 	b.buffered = o.async != nil
-	if err := s.submit(ctx, b, o.Durability, nil, ms...); err != nil || len(ms) == 0 {
+	if err := s.submit(ctx, b, o.Durability, nil, all...); err != nil || len(ms) == 0 {
 		return nil, err
 	}
 	return s.awaitPlaces(ctx, b, o.Durability, len(ms))

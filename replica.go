@@ -123,6 +123,9 @@ func (r Replica) SetSegmentSize(n int64) error {
 // a time.
 func (r Replica) AppendRaw(ctx context.Context, off int64, b []byte) error {
 	s := r.Store
+	if ctx.Err() != nil { // see admitContext; a slave waits for no other store
+		ctx = context.WithoutCancel(ctx)
+	}
 	if err := s.appendRaw(off, b); err != nil {
 		return err
 	}
@@ -234,7 +237,9 @@ func (s *Store) initialWatermark() int64 {
 type replicas struct {
 	admit func() error
 	held  func(ctx context.Context, end int64) (int, error)
-	stall atomic.Pointer[stall]
+	// areNeeded reports whether held would wait for the next record. It is nil for the callbacks of a user.
+	areNeeded func() bool
+	stall     atomic.Pointer[stall]
 	// pastFullSlave is the end of the last write that was admitted despite a full slave: see retryWithInput.
 	pastFullSlave atomic.Int64
 }

@@ -216,7 +216,7 @@ func isListed(q view.Queue) bool {
 }
 
 // QueueBounds returns the offset of the first message of a queue, and the offset after its last one. It fails
-// with [ErrUnknownQueue] if the store has no such queue.
+// with [ErrUnknownQueue] if the store has no such queue. At a node, the queues of a created topic exist at once.
 //
 // The first message can be in the [Archive]. While the bucket does not answer, that offset can be too low. The
 // bounds do not include the messages that only a slave has.
@@ -276,10 +276,13 @@ func (s *Store) queue(ctx context.Context, topic string, id int32) (view.Queue, 
 		return view.Queue{}, err
 	}
 	q, ok := s.view.Lookup(topic, id)
-	if !ok {
-		return q, fmt.Errorf("%w: %s/%d", ErrUnknownQueue, topic, id)
+	switch {
+	case ok:
+		return q, nil
+	case s.catalog != nil && s.catalog.HasQueue(ctx, topic, id):
+		return s.view.Empty(topic, id), nil
 	}
-	return q, nil
+	return q, fmt.Errorf("%w: %.300s/%d", ErrUnknownQueue, topic, id)
 }
 
 // Checkpoint syncs all appended and dispatched data, and records the position: the next Open reads the log

@@ -45,7 +45,7 @@ import (
 // repeat.
 func (s *Store) Trim(ctx context.Context, topic string, id int32, below int64) error {
 	if err := s.trim(ctx, topic, id, below); err != nil {
-		return fmt.Errorf("trim %s/%d below %d: %w", topic, id, below, s.explained(err))
+		return fmt.Errorf("trim %.300s/%d below %d: %w", topic, id, below, s.explained(err))
 	}
 	return nil
 }
@@ -87,6 +87,9 @@ func (s *Store) trim(ctx context.Context, topic string, id int32, below int64) e
 	}
 	if !ok {
 		return nil
+	}
+	if ctx, err = s.admitContext(ctx); err != nil {
+		return err
 	}
 	if s.groups != nil {
 		if err := s.groups.BeforeTrim(ctx, []consumequeue.Named{point.Queue()}); err != nil {

@@ -68,7 +68,7 @@ func (l *consumeLoop) run(ctx context.Context) error {
 		case l.options.Results != nil:
 			err = l.turnWithResults(ctx, queue)
 		default:
-			err = l.turn(ctx, l.pick(queue))
+			err = l.turnInOrder(ctx, queue)
 		}
 		if err != nil {
 			return err

@@ -15,13 +15,19 @@ import (
 	"github.com/warmlog/warmlog/internal/store/work"
 )
 
-// turnWithResults is the turn of a queue. On a full disk the queues of the loop's first segment go first.
+// turnWithResults is turnInOrder for a loop with results.
 func (l *consumeLoop) turnWithResults(ctx context.Context, queue int32) error {
-	n := l.node
 	if err := l.options.Results.begin(); err != nil {
 		return err
 	}
 	defer l.options.Results.end()
+	return l.turnInOrder(ctx, queue)
+}
+
+// turnInOrder is the turn of a queue. On a full disk the queues of the loop's first segment go first. That also holds
+// without Results, because the function may append its results itself: see warmlog.PutOptions.Input.
+func (l *consumeLoop) turnInOrder(ctx context.Context, queue int32) error {
+	n := l.node
 	hasRead, err := l.front.Read(ctx, func(end work.Position) (bool, error) {
 		p := l.position(end.QueueID)
 		before, _ := n.offsets.Offset(p)
@@ -69,13 +75,17 @@ func (l *consumeLoop) commitResults(ctx context.Context, p offsets.Position, fro
 	if l.options.Durable {
 		o.Durability = warmlog.Flushed
 	}
+	putCtx := ctx
+	if ctx.Err() != nil { // the function has stopped the loop in this batch, whose results must still be stored
+		putCtx = context.WithoutCancel(ctx)
+	}
 	var placed []warmlog.Appended
 	refusals, isLarge := 0, l.maxMessages() > smallBatch
 	err := l.persist(ctx, func() (err error) {
 		if from.generation.Rewind(next) < next {
 			return warmlog.ErrMoved
 		}
-		fault := getmessage.Guard(func() { placed, err = l.node.store.Put(ctx, o, l.options.Results.messages...) })
+		fault := getmessage.Guard(func() { placed, err = l.node.store.Put(putCtx, o, l.options.Results.messages...) })
 		if isLarge && (errors.Is(err, warmlog.ErrNoSpace) || errors.Is(err, commitlog.ErrTooLarge)) {
 			l.smallTurns = 1 + len(l.batch.Records())/smallBatch
 			return warmlog.ErrMoved

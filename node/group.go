@@ -18,7 +18,7 @@ func (n *Node) DeleteGroup(group string) error {
 	}
 	n.offsets.Current().DeleteGroup(group)
 	n.lifecycle.ShareSoon()
-	if err := n.saveDeletion(); err != nil {
+	if err := n.offsets.SaveUnlessFull(); err != nil {
 		return err
 	}
 	if err := workgroups.Delete(context.Background(), n.store, group); err != nil {

@@ -8,10 +8,10 @@ import (
 	"maps"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/trim"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -36,7 +36,7 @@ func checkQueue(topic string, queue int32) error {
 	if queue < 0 {
 		return invalidError(fmt.Sprintf("queue %d is negative", queue))
 	}
-	if !consumequeue.Valid([]byte(topic), queue) {
+	if !trim.IsQueueName(topic, queue) {
 		return invalidError(fmt.Sprintf("topic %.300q must be a file name of 1 to %d bytes", topic, message.MaxTopic))
 	}
 	return nil
@@ -168,15 +168,6 @@ func (n *Node) Reset(topic, group string, queue int32, offset int64) error {
 	}
 	n.resets.Changed()
 	return n.offsets.Save()
-}
-
-// saveDeletion saves the offsets after some were deleted. A full disk does not fail the deletion, which may free it:
-// [Status] reports the offsets as unsaved until a later save has succeeded.
-func (n *Node) saveDeletion() error {
-	if err := n.offsets.Save(); !errors.Is(err, warmlog.ErrNoSpace) {
-		return err
-	}
-	return nil
 }
 
 // readers is the type of warmlog.Retention.Readers.

@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/node/catalog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/trim"
 	"github.com/warmlog/warmlog/internal/store/work"
 )
@@ -24,10 +25,15 @@ import (
 type Topic struct {
 	// Name is the Topic of its messages. [Node.CreateTopic] and [Node.ChangeTopic] need valid UTF-8.
 	Name string `json:"name"`
-	// Queues is the number of its queues, whose ids begin at 0. 0: 1. It is at most 65,536, and can only grow.
+	// Queues is the number of its queues, whose ids begin at 0. It is at most 65,536, and can only grow. These queues
+	// exist before their first message, and are empty.
 	//
-	// Once a topic was created or changed, an append to a higher queue fails with [ErrInvalid]. Messages that the store
-	// has accepted before, such as timers and dead letters, still arrive there, and Queues then counts their queue.
+	// If you set it in CreateTopic, or change it in ChangeTopic, a message for a higher queue is refused with
+	// [ErrInvalid], also as a timer or with a delay level. Otherwise the topic has at least one queue, and gets further
+	// ones with their first messages. So does a topic whose number a broker has changed. Messages that the store has
+	// accepted before, such as timers and dead letters, always arrive, and Queues then counts their queue.
+	//
+	// Release 0.6 took each call of CreateTopic and ChangeTopic for setting the number, and such a number still binds.
 	Queues int32 `json:"queues"`
 	// Metadata is yours, and has at most 1 KiB.
 	Metadata []byte `json:"metadata,omitempty"`
@@ -112,7 +118,6 @@ func topicOf(t catalog.Topic) Topic {
 // The catalogue has room for 96 MiB as JSON, or about 300,000 topics with little metadata. Beyond that the error is
 // warmlog.ErrNoSpace.
 func (n *Node) CreateTopic(ctx context.Context, t Topic) error {
-	t.Queues = cmp.Or(t.Queues, 1)
 	if err := t.check(0); err != nil {
 		return err
 	}
@@ -157,7 +162,8 @@ func (n *Node) changeTopic(ctx context.Context, name string, change func(t *Topi
 	isWritten, err := n.catalog.Change(ctx, name, func(stored *catalog.Topic, exists bool) error {
 		t := topicOf(*stored)
 		refusal = change(&t, exists)
-		stored.Queues, stored.Metadata = t.Queues, t.Metadata
+		stored.IsBound = stored.IsBound || t.Queues != stored.Queues // both are 0 if CreateTopic has got no number
+		stored.Queues, stored.Metadata = max(t.Queues, 1), t.Metadata
 		stored.Limits = catalog.Limits{MaxAge: t.MaxAge, MaxMessages: t.MaxMessages, MaxBytes: t.MaxBytes}
 		return refusal
 	})
@@ -211,8 +217,13 @@ func (n *Node) DeleteTopic(ctx context.Context, topic string) error {
 	if !n.router.Leads() {
 		return n.explainRefusal(warmlog.ErrRole, false)
 	}
+	ctx, err := private.Of(n.store).AdmitContext(ctx)
+	if err != nil {
+		return n.explainRefusal(err, false)
+	}
+	finish := n.offsets.PrepareDeletion(ctx, topic, parts.Of(n.store).Queues.IDs(topic))
 	var wait func(context.Context) error
-	err := n.catalog.Delete(ctx, topic, func(d work.Deletion) (err error) {
+	err = n.catalog.Delete(ctx, topic, func(d work.Deletion) (err error) {
 		d.With = append(d.With, n.offsets.RecordOfDeletion(topic, ""))
 		_, wait, err = private.Of(n.store).SubmitDeletion(ctx, d)
 		return err
@@ -223,7 +234,5 @@ func (n *Node) DeleteTopic(ctx context.Context, topic string) error {
 	if err := wait(ctx); err != nil {
 		return n.explainRefusal(err, true)
 	}
-	n.offsets.CatchUp()
-	n.offsets.Share() // for slaves of releases up to 0.4, which read no records of offsets
-	return n.saveDeletion()
+	return finish()
 }

@@ -110,10 +110,10 @@ func TestTopicExistsByItsMessages(t *testing.T) {
 		}
 
 		m.put(4, "any queue", 1)
-		m.changeTopic(topic, func(t *node.Topic) { t.MaxMessages = 9 })
-		m.lists(node.Topic{Name: topic, Queues: 5, MaxMessages: 9})
-		_, err = m.Append(t.Context(), &message.Message{Topic: topic, QueueID: 5})
-		if !errors.Is(err, node.ErrInvalid) || !strings.Contains(err.Error(), "QueueID is 5") {
+		m.changeTopic(topic, func(t *node.Topic) { t.Queues, t.MaxMessages = t.Queues+1, 9 })
+		m.lists(node.Topic{Name: topic, Queues: 6, MaxMessages: 9})
+		_, err = m.Append(t.Context(), &message.Message{Topic: topic, QueueID: 6})
+		if !errors.Is(err, node.ErrInvalid) || !strings.Contains(err.Error(), "QueueID is 6") {
 			t.Errorf("an append beyond its queues: %v", err)
 		}
 		time.Sleep(2 * time.Minute) // the timer was accepted before

@@ -118,10 +118,7 @@ func (l *Log) readsOldestSegment(ctx context.Context, group string) bool {
 // applyRestOfDeletions makes the queues and the offsets reach the visible batches, before the tables show them.
 func (l *Log) applyRestOfDeletions(ctx context.Context) {
 	_ = l.store.Dispatch(ctx) // the store reports a failure
-	l.o.Offsets.CatchUp()
-	if l.isMaster() {
-		l.o.Offsets.Share()
-	}
+	l.o.Offsets.FollowDeletion()
 }
 
 // setHidden notes a physical offset in the batch of a deletion, or 0 if that was not written.

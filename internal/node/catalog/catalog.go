@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/statelog"
+	"github.com/warmlog/warmlog/internal/store/trim"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -137,6 +138,16 @@ func (c *Catalog) CheckQueue(topic string, id int32) error {
 	}
 	const format = "%w: QueueID is %d, must be below the %d queues of topic %q"
 	return fmt.Errorf(format, warmlog.ErrInvalid, id, queues, topic)
+}
+
+// HasQueue implements [parts.Catalog].
+func (c *Catalog) HasQueue(ctx context.Context, topic string, id int32) bool {
+	if !c.isUsed() || id < 0 {
+		return false
+	}
+	c.reader.TryCatchUp(ctx) // otherwise the answer is that of a moment ago
+	entry, exists := c.topics.Get(topic)
+	return exists && id < queuesOf(&entry) && !trim.IsInternalTopic(topic)
 }
 
 // inheritance is the queue offset after the records that a master has found in its log, in a term of the store.

@@ -55,6 +55,9 @@ func (c *Catalog) Change(
 	if err := c.checkRoom(name, &value); err != nil {
 		return false, err
 	}
+	if ctx, err = private.Of(c.store).AdmitContext(ctx); err != nil {
+		return false, err
+	}
 	former := before.MaxMessages
 	isRaised := former > 0 && (after.MaxMessages == 0 || after.MaxMessages > former)
 	if isRaised && !c.lacks.Load() { // in doubt the limit has hidden nothing
@@ -103,7 +106,11 @@ func (t *Topic) entry(former *progress.Topic) progress.Topic {
 			value.ReadQueues, value.WriteQueues = t.Queues, t.Queues
 		}
 	}
-	member, _ := json.Marshal(own{t.Limits, t.Metadata}) // cannot fail
+	var bound int32
+	if t.IsBound {
+		bound = value.WriteQueues
+	}
+	member, _ := json.Marshal(own{t.Limits, t.Metadata, &bound}) // cannot fail
 	value.Rest = WithMember(value.Rest, ownMember, member)
 	return value
 }

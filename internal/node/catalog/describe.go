@@ -18,10 +18,13 @@ type Topic struct {
 	Queues   int32
 	Metadata []byte
 	Limits
+	// IsBound is set if producers must stay below Queues, because the user has set that number.
+	IsBound bool
 }
 
 func (t *Topic) equals(other *Topic) bool {
-	return t.Queues == other.Queues && t.Limits == other.Limits && bytes.Equal(t.Metadata, other.Metadata)
+	hasSameQueues := t.Queues == other.Queues && t.IsBound == other.IsBound
+	return hasSameQueues && t.Limits == other.Limits && bytes.Equal(t.Metadata, other.Metadata)
 }
 
 // Topic describes a topic. exists is false if it has no entry, and has had no message since its last deletion.
@@ -42,8 +45,9 @@ func (c *Catalog) describe(ctx context.Context, name string, entry *progress.Top
 		return t, false, nil
 	}
 	if entry != nil {
-		o, _ := ownOf(entry)
+		o, hasOwn := ownOf(entry)
 		t.Queues, t.Metadata, t.Limits = queuesOf(entry), o.Metadata, o.Limits
+		t.IsBound = hasOwn && o.boundOf(entry) > 0
 	}
 	for _, id := range slices.Backward(c.parts.Queues.IDs(name)) {
 		q, ok := c.parts.Queues.Find(name, id)

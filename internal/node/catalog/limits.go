@@ -6,7 +6,6 @@ import (
 	"math"
 	"time"
 
-	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/store/trim"
 	"github.com/warmlog/warmlog/progress"
 )
@@ -26,6 +25,17 @@ type Limits struct {
 type own struct {
 	Limits
 	Metadata []byte `json:"metadata,omitempty"`
+	// Queues is the number of queues that a user has set at a node, or 0 if none has. Release 0.6 does not write it.
+	Queues *int32 `json:"queues,omitempty"`
+}
+
+// boundOf returns the number of queues that binds the producers of an entry with this part, or 0. It is 0 once a broker
+// has changed the number, because a program that has appended to any queue of a broker's store must keep working.
+func (o *own) boundOf(topic *progress.Topic) int32 {
+	if queues := max(topic.WriteQueues, 1); o.Queues == nil || *o.Queues == queues {
+		return queues
+	}
+	return 0
 }
 
 const ownMember = "warmlog"
@@ -54,11 +64,10 @@ type rule struct {
 	isWatched bool
 }
 
-// ruleOf returns the rule of an entry. Only an entry of a [Catalog] limits the queues: a program that has appended to
-// any queue in the store of a former broker must keep working.
+// ruleOf returns the rule of an entry. Only an entry of a [Catalog] limits the queues.
 func ruleOf(name string, topic *progress.Topic, ageOf AgeFunc) (r rule) {
-	if o, ok := ownOf(topic); ok && consumequeue.Valid([]byte(name), 0) && !trim.IsSystemTopic(name) {
-		r = rule{o.Limits, max(topic.WriteQueues, 1), o.Limits != Limits{}}
+	if o, ok := ownOf(topic); ok && trim.IsQueueName(name, 0) && !trim.IsSystemTopic(name) {
+		r = rule{o.Limits, o.boundOf(topic), o.Limits != Limits{}}
 	}
 	if ageOf != nil {
 		age, hasHadOne := ageOf(name, topic)

@@ -1,11 +1,14 @@
 package offsets
 
 import (
+	"context"
 	"errors"
 	"maps"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/positions"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -21,6 +24,44 @@ func (t *Table) RecordOfDeletion(topic, group string) *message.Message {
 	m := newRecord()
 	m.Flag, m.Body = flagDecides, appendHead(m.Body, deletionItem, topic, group, t.positions.NextDeletion(topic, group))
 	return m
+}
+
+// FollowDeletion applies a confirmed record of [Table.RecordOfDeletion]. It leaves saving, sending and merging the
+// table to their next turns. The table remembers up to 12,500 deletions, so each of these steps would make a deletion
+// dearer than the last one (BenchmarkDeleteTopicAfterOthers). Only slaves of releases up to 0.4 need the table at once.
+func (t *Table) FollowDeletion() {
+	_, _ = t.catchUp(t.ctx) // a later call tries again, and saves report the error
+	if t.log.IsMaster() && t.hasSlave(func(p *peer) bool { return p == nil || !p.readsRecords }) {
+		t.Share()
+	}
+}
+
+// PrepareDeletion is called before a master deletes a topic with some queues. It appends the last commits in the topic:
+// after a crash they tell which groups have consumers that must be moved to a new topic of that name. It returns the
+// function that follows the confirmed deletion, and saves the table if the log has refused those commits.
+func (t *Table) PrepareDeletion(ctx context.Context, topic string, ids []int32) (finish func() error) {
+	queues := []consumequeue.Named{{Topic: topic}} // a new group can have an offset there before any message
+	for _, id := range ids {
+		queues = append(queues, consumequeue.Named{Topic: topic, ID: id})
+	}
+	take := func() positions.Changes { return t.positions.TakeQueues(queues) }
+	_, unrecorded := t.record(ctx, work.Class{Origin: work.Repeatable, ReplicasOptional: true}, t.log.Term(), take)
+	return func() error {
+		if t.FollowDeletion(); unrecorded == nil {
+			return nil
+		}
+		t.Share()
+		return t.SaveUnlessFull()
+	}
+}
+
+// SaveUnlessFull is [Table.Save] after a deletion. A full disk does not fail that, because the deletion may free it.
+// [Table.Unsaved] reports the failure until a later save has succeeded.
+func (t *Table) SaveUnlessFull() error {
+	if err := t.Save(); !errors.Is(err, warmlog.ErrNoSpace) {
+		return err
+	}
+	return nil
 }
 
 // filterDeletions returns the filter for the deletions in the table of a node whose log has a fork with this one.

@@ -11,7 +11,7 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-// The body of a record in work.OffsetQueue is a version byte and one or more items. An item is its kind, topic, group
+// The body of a record in work.OffsetQueue is a version byte and any number of items. An item is its kind, topic, group
 // and stamp. All but a deletion go on with queue id, offset, epoch, move, generation and results. Numbers are signed
 // varints, and a name follows its length.
 const recordVersion = 1
@@ -39,6 +39,9 @@ func newRecord() *message.Message {
 	body := append(make([]byte, 0, 96), recordVersion)
 	return &message.Message{Topic: work.JournalTopic, QueueID: work.OffsetQueue, Body: body}
 }
+
+// EmptyRecord implements parts.Groups.
+func (*Groups) EmptyRecord() *message.Message { return newRecord() }
 
 func appendHead(b []byte, kind itemKind, topic, group string, stamp int64) []byte {
 	b = append(b, byte(kind))

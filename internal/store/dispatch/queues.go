@@ -64,9 +64,15 @@ func (d *Dispatcher) TopicQueue() *consumequeue.Queue { return d.topicQueue.Load
 func (d *Dispatcher) LookupQueue(topic string, id int32) *consumequeue.Queue {
 	q := d.queues.Get(topic, id)
 	if q == nil && d.tombstones.Below(topic, id) > 0 {
-		q = consumequeue.NewQueue(topic, id, &d.queueOptions)
-		q.Begin(0)
+		return d.EmptyQueue(topic, id)
 	}
+	return q
+}
+
+// EmptyQueue returns a queue without messages that is not in the table.
+func (d *Dispatcher) EmptyQueue(topic string, id int32) *consumequeue.Queue {
+	q := consumequeue.NewQueue(topic, id, &d.queueOptions)
+	q.Begin(0)
 	return q
 }
 

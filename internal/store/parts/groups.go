@@ -23,6 +23,8 @@ type Groups interface {
 	HasOffsetUpTo(topic, group string, queue int32, offset int64) bool
 	// Commit carries out a commit of warmlog.Store.Put.
 	Commit(ctx context.Context, c Commit, batch Batch) error
+	// EmptyRecord returns the record of a commit that changes nothing.
+	EmptyRecord() *message.Message
 	// RecordAll appends the changes of the offsets that the log of a term lacks, or else saves them in another way.
 	RecordAll(ctx context.Context, term int64) error
 	// WithdrawDeletions undoes what some tombstones without a record have done to the offsets, and calls takeBack.

@@ -118,6 +118,11 @@ func (all *Queues) Lookup(topic string, id int32) (q Queue, ok bool) {
 	return Queue{raw, all}, raw != nil
 }
 
+// Empty returns a stand-in for a queue that has had no message yet. It does not get the later ones.
+func (all *Queues) Empty(topic string, id int32) Queue {
+	return Queue{all.options.Dispatcher.EmptyQueue(topic, id), all}
+}
+
 // Each yields the queues that have a directory or a message, in any order.
 func (all *Queues) Each(yield func(Queue) bool) {
 	for raw := range all.table.Each {

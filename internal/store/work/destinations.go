@@ -3,6 +3,7 @@ package work
 import (
 	"maps"
 	"strconv"
+	"strings"
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/message"
@@ -21,8 +22,8 @@ const (
 	maxNewQueues = 1 << 17
 )
 
-// newDestination returns the queue for which a message waits, if that queue does not exist yet.
-func (l *Ledger) newDestination(m *message.Message) (name consumequeue.Named, isNew bool) {
+// DestinationOf returns the queue for which a message waits. Its topic is empty if the message names none.
+func DestinationOf(m *message.Message) (name consumequeue.Named) {
 	for _, p := range m.Properties {
 		switch p.Name {
 		case PropTopic:
@@ -32,7 +33,12 @@ func (l *Ledger) newDestination(m *message.Message) (name consumequeue.Named, is
 			name.ID = int32(id)
 		}
 	}
-	return name, name.Topic != "" && !l.exists(name)
+	return name
+}
+
+// IsRetryOrDeadLetter reports whether a topic has the retries or the dead letters of a group.
+func IsRetryOrDeadLetter(topic string) bool {
+	return strings.HasPrefix(topic, retryPrefix) || strings.HasPrefix(topic, deadLetterPrefix)
 }
 
 func (l *Ledger) exists(name consumequeue.Named) bool {
@@ -42,8 +48,8 @@ func (l *Ledger) exists(name consumequeue.Named) bool {
 
 // addDestination notes the queue that the delivery of a waiting message will create. It returns the cost of that.
 func (l *Ledger) addDestination(m *message.Message) int64 {
-	name, isNew := l.newDestination(m)
-	if !isNew {
+	name := DestinationOf(m)
+	if name.Topic == "" || l.exists(name) {
 		return 0
 	}
 	l.mu.Lock()

@@ -16,7 +16,9 @@ const PropTruncated = "PROPERTIES_TRUNCATED"
 const (
 	propRetryTopic = "RETRY_TOPIC"
 	propRealTopic  = "REAL_TOPIC"
-	retryPrefix    = "%RETRY%"
+
+	retryPrefix      = "%RETRY%"
+	deadLetterPrefix = "%DLQ%"
 )
 
 // informative lists the properties of brokers and clients on which no delivery depends, the least useful one first.
