@@ -73,6 +73,18 @@ func addArchive(r *run) {
 	}
 	r.goal(goal{name: "archives", needsSpace: true, check: hasArchived})
 	r.rule(a.settle)
+	r.rule(func() { r.await(r.running, goal{name: "leaves-to-archive", check: a.hasLeftOldSegments}) })
+}
+
+// hasLeftOldSegments returns an error while messages keep a segment at a node with an age, whatever the age of their
+// topic is. They arrive no more, so each segment reaches that age, unless a wrong clock has given it a later time.
+func (a *archiving) hasLeftOldSegments(p *process) error {
+	keeper := p.Store().Stats().KeptBy
+	isKept := a.r.limits.own[p.machine].MaxAge > 0 && keeper != "" && keeper != warmlog.JournalTopic
+	if isKept && !a.r.hasWrongClocks() {
+		return fmt.Errorf("%s keeps the oldest segment", keeper)
+	}
+	return nil
 }
 
 // addForeign puts the objects of another log and of another program into the bucket, once that belongs to this log.

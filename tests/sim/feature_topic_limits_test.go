@@ -161,7 +161,11 @@ func (t *limitedTopic) look(ctx context.Context, p *process) {
 	stored, err := p.Topic(ctx, t.name)
 	for queue := int32(0); queue < t.queues && err == nil; queue++ {
 		var b bounds
-		if b, err = t.boundsAt(p.Store(), queue); err != nil || p.isDead {
+		b.first, b.end, err = p.Store().QueueBounds(ctx, t.name, queue)
+		if errors.Is(err, warmlog.ErrUnknownQueue) && !p.endRead(asked).IsZero() && !p.isDead {
+			t.fail("created-queues", "%s shows %+v, but lacks queue %d", p.name, stored, queue)
+		}
+		if err != nil || p.isDead {
 			break
 		}
 		mayBeTooLow := t.r.hasArchive() && t.r.round.hasFault // see QueueBounds

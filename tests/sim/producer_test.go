@@ -5,6 +5,7 @@ package sim_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"math/rand/v2"
 	"time"
@@ -146,7 +147,19 @@ func (p *process) mayForgetKey(since time.Time, physical int64) bool {
 	return isDeleted || !r.hasSteadyClock(period{from: since}) || r.round.hasCorruption && r.round.damaged == p.machine
 }
 
+// appendOne now and then begins with a context that has ended, which must not fail an append that has written.
 func appendOne(ctx context.Context, p *process, m *message.Message) (warmlog.Appended, error) {
+	if chance(10) {
+		ended, cancel := context.WithCancel(ctx)
+		cancel()
+		at, err := p.Append(ended, m)
+		if !errors.Is(err, context.Canceled) {
+			return at, err
+		}
+		if at.Size > 0 && !at.Duplicate && !p.isDead {
+			p.r.fail(violation{"ended-context", m.Topic, fmt.Sprintf("%s writes %+v, and returns %v", p.name, at, err)})
+		}
+	}
 	return p.Append(ctx, m)
 }
 
