@@ -53,11 +53,14 @@ func (m *member) open(t *testing.T) *member {
 }
 
 // openPair opens a master whose appends wait for its slave.
-func openPair(t *testing.T) (master, slave *member) {
+func openPair(t *testing.T, edits ...func(*member)) (master, slave *member) {
 	master, slave = newMember(t), newMember(t)
 	for name, m := range map[string]*member{"a": master, "b": slave} {
 		m.options.ClientAddress, m.options.Replication.Acks = name, 1
 		m.machine = bubble.Connect(t, &m.options.Replication)
+		for _, edit := range edits {
+			edit(m)
+		}
 	}
 	slave.options.Replication.Master = replication.At(master.options.Replication.Listen)
 	master.open(t)

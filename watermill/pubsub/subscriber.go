@@ -25,11 +25,15 @@ type SubscriberConfig struct {
 	// Durable stores each Ack on disk, and at the slaves that messages wait for, before the next message is delivered.
 	// A crash then repeats at most one message. Without Durable it repeats those of the last 5 s.
 	Durable bool
+	// CloseTimeout is how long a subscription that ends still waits for the Ack of the message that it has delivered.
+	// A planned stop repeats the message of a handler that takes longer. 0: 10 s.
+	CloseTimeout time.Duration
 }
 
 const (
 	maxGroupBytes          = 255
 	defaultNackResendSleep = 100 * time.Millisecond
+	defaultCloseTimeout    = 10 * time.Second
 )
 
 var errSubscriberClosed = fmt.Errorf("the subscriber is closed: %w", warmlog.ErrClosed)
@@ -55,7 +59,10 @@ func NewSubscriber(n *node.Node, config SubscriberConfig, logger watermill.Logge
 		return nil, fmt.Errorf("ConsumerGroup has %d bytes, and needs 1 to %d", size, maxGroupBytes)
 	case config.NackResendSleep < 0:
 		return nil, fmt.Errorf("NackResendSleep %v is negative", config.NackResendSleep)
+	case config.CloseTimeout < 0:
+		return nil, fmt.Errorf("CloseTimeout %v is negative", config.CloseTimeout)
 	}
+	config.CloseTimeout = cmp.Or(config.CloseTimeout, defaultCloseTimeout)
 	config.NackResendSleep = cmp.Or(config.NackResendSleep, defaultNackResendSleep)
 	if logger == nil {
 		logger = watermill.NopLogger{}
@@ -71,8 +78,9 @@ func NewSubscriber(n *node.Node, config SubscriberConfig, logger watermill.Logge
 // Of the subscriptions of a group to a topic, one at the master delivers. The others take over when it ends, or when
 // their node is promoted.
 //
-// The channel is closed when ctx ends, or the subscriber or the node is closed. Other errors are logged, and the
-// subscription tries again. It skips and logs messages that retention has deleted, and corrupt ones.
+// The channel is closed when ctx ends, or the subscriber or the node is closed. If a message is in flight, its context
+// ends at once, and the channel is closed after its Ack or Nack, or after CloseTimeout. Other errors are logged, and
+// the subscription tries again. It skips and logs messages that retention has deleted, and corrupt ones.
 func (s *Subscriber) Subscribe(ctx context.Context, topic string) (<-chan *message.Message, error) {
 	if err := (&record.Message{Topic: topic}).Validate(false); err != nil {
 		return nil, fmt.Errorf("subscribe: %w", err)
@@ -108,8 +116,8 @@ func (s *Subscriber) SubscribeInitialize(topic string) error {
 	return err
 }
 
-// Close ends all subscriptions, and returns when their channels are closed. A message without an Ack is delivered
-// again by the next subscription of its group. The node stays open, and saves the progress.
+// Close ends all subscriptions, and returns when their channels are closed. A message that gets no Ack within
+// CloseTimeout is delivered again by the next subscription of its group. The node stays open, and saves the progress.
 func (s *Subscriber) Close() error {
 	s.mu.Lock()
 	s.end()

@@ -64,6 +64,9 @@ func (s *subscription) deliver(ctx context.Context, v *record.View) error {
 	if err != nil {
 		return s.skip(err)
 	}
+	input := warmlog.Input{Topic: s.topic, QueueID: v.QueueID(), Group: s.config.ConsumerGroup, Offset: v.QueueOffset()}
+	ctx, end := (&delivery{input, v.PhysicalOffset()}).begin(ctx, s.node)
+	defer end()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	m.SetContext(ctx)
@@ -76,6 +79,12 @@ func (s *subscription) deliver(ctx context.Context, v *record.View) error {
 	case <-m.Acked():
 	case <-m.Nacked():
 	case <-ctx.Done():
+		// A router waits for its running handler, and closes its publisher when the channel is closed.
+		select {
+		case <-m.Acked():
+		case <-m.Nacked():
+		case <-time.After(s.config.CloseTimeout):
+		}
 	}
 	if m.Nack() { // fails after an Ack, which so counts even if ctx has ended, too
 		return errNacked
