@@ -47,7 +47,9 @@ func TestLagCountsTheQueuesThatAGroupHasNotBegun(t *testing.T) {
 		})
 		master.hasLagsByQueue(map[int32]int64{0: 0})
 		stop()
-		<-ended
+		if err := <-ended; !errors.Is(err, context.Canceled) {
+			t.Errorf("the loop ends with %v", err)
+		}
 	})
 }
 

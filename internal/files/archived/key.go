@@ -15,10 +15,10 @@ func NewID() ID { return ID(rand.Uint64() | 1) }
 
 // The ID of a log begins with logMark, unless release 0.6 has chosen it. Unlike a field of the head, the mark outlasts
 // a master of 0.6, the loss of the log's records, and a restore.
-const (
-	logMark     ID = 0x07a7c1
-	logMarkFrom    = 40 // the number of random bits
-)
+const logMark ID = 0x07a7c1
+
+// logMarkFrom is the number of random bits below logMark.
+const logMarkFrom = 40
 
 // NewLogID returns the ID for the log of a new archive.
 func NewLogID() ID { return logMark<<logMarkFrom | NewID()&(1<<logMarkFrom-1) }
