@@ -34,10 +34,10 @@ func NewPublisher(n *node.Node) (*Publisher, error) {
 // context that has already ended, because the middleware Timeout ends that of each message when its handler returns.
 // Replication.AckTimeout then bounds the wait for the slaves.
 //
-// The messages are results if a router publishes them for a handler, or if the context of the first one derives from
-// that of a received message, and that message still waits for its Ack. Results may use the space that a full disk
-// keeps for consumers. They are also stored while their subscription stops, and after Close, because a router closes a
-// shared publisher when the first of its handlers has stopped.
+// The messages are results if a router publishes them for a handler, or if the first one has the context of a received
+// message, and that message still waits for its Ack. Results may use the space that a full disk keeps for consumers.
+// They are also stored while their subscription stops, and after Close, because a router closes a shared publisher
+// when the first of its handlers has stopped.
 //
 // The errors are those of [node.Node.Put]: a slave returns a [*node.NotMasterError]. If only the wait has failed, the
 // messages are stored, and a retry repeats them. UUID and metadata of a message can take 32 KiB.

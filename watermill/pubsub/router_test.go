@@ -133,6 +133,22 @@ func TestCloseWaitsForAnAckOnlyUpToItsTimeout(t *testing.T) {
 	})
 }
 
+func TestMessageWithTheContextOfAnInputIsAResultUntilItsAck(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		m := newMember(t).open(t)
+		m.publish(t, 0, 1)
+		input, publisher := m.subscribe(t, billing).expect(0), m.publisher(t)
+		result := message.NewMessageWithContext(input.Context(), "result", nil)
+		must(t, publisher.Close())
+		must(t, publisher.Publish(results, result))
+		input.Ack()
+		time.Sleep(time.Second)
+		if err := publisher.Publish(results, result); !errors.Is(err, warmlog.ErrClosed) {
+			t.Errorf("after the Ack a closed publisher returns %v", err)
+		}
+	})
+}
+
 func TestHandlerWithSmallResultsDrainsAFullDisk(t *testing.T) {
 	bubble.Each(t, map[string]bool{"alone": false, "pair": true}, func(t *testing.T, isPair bool) {
 		onSmallDisk := func(m *member) {

@@ -64,11 +64,10 @@ func (s *subscription) deliver(ctx context.Context, v *record.View) error {
 	if err != nil {
 		return s.skip(err)
 	}
-	input := warmlog.Input{Topic: s.topic, QueueID: v.QueueID(), Group: s.config.ConsumerGroup, Offset: v.QueueOffset()}
-	ctx, end := (&delivery{input, v.PhysicalOffset()}).begin(ctx, s.node)
-	defer end()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	input := warmlog.Input{Topic: s.topic, QueueID: v.QueueID(), Group: s.config.ConsumerGroup, Offset: v.QueueOffset()}
+	defer (&delivery{input, v.PhysicalOffset(), ctx.Done()}).begin(s.node)()
 	m.SetContext(ctx)
 	select {
 	case s.out <- m:
