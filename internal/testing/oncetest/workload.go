@@ -94,11 +94,23 @@ func (w *Workload) Step(t *Term) {
 		answered.Wait()
 	case 3: // a producer that does not wait
 		ctx, cancel := context.WithCancel(context.Background())
+		w.put(endingContext{ctx, cancel}, t)
 		cancel()
 		w.put(ctx, t)
 	default:
 		w.put(context.Background(), t)
 	}
+}
+
+// endingContext ends as soon as a call has found it alive. Unlike one that has ended before, it fails the call's wait.
+type endingContext struct {
+	context.Context
+	end context.CancelFunc
+}
+
+func (c endingContext) Err() error {
+	defer c.end()
+	return c.Context.Err()
 }
 
 func (w *Workload) put(ctx context.Context, t *Term) {
