@@ -68,10 +68,12 @@ func newDonor(n *Node, l *link) *donor {
 	}
 }
 
+// name returns the name of the other node. That of a master is an address.
+func (d *donor) name() string { return cmp.Or(d.link.peer.link().Name, d.link.peer.name) }
+
 // start makes the donor available until ctx ends, and answers its requests. The slave has proved that it has the log.
 func (d *donor) start(ctx context.Context) {
-	p := d.link.peer
-	d.ctx, d.replica = ctx, repair.Replica{Name: cmp.Or(p.link().Name, p.name), ID: p.id} // a master's is an address
+	d.ctx, d.replica = ctx, repair.Replica{Name: d.name(), ID: d.link.peer.id}
 	d.repairs.add(d)
 	// The receiving goroutine must not send answers: both nodes could block in a write.
 	d.link.work.Go(func() {
@@ -131,7 +133,7 @@ func (d *donor) receive(k kind, b []byte) error {
 	if f.Repaired {
 		replace(d.corrected, f.Corrected)
 		d.renewed.Store(true)
-		d.repairs.store.Retract(d.replica.Name)
+		d.repairs.store.Retract(d.name()) // the announcement can come before start
 		d.repairs.store.Renew()
 		d.repairs.wake()
 	}
