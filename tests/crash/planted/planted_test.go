@@ -9,11 +9,11 @@ import (
 // The tests of crashes find deliberate bugs in appends, recovery and waiting.
 func TestPlantedBugs(t *testing.T) {
 	rounds := func(n string) []string { return []string{"WARMLOG_CRASH_ROUNDS=" + n} }
-	const copied = "\t\ta.storeLocked(seg, b)\n"
+	const copied = "\t\ta.storeLocked(a.mu.cur, b)\n"
 	planted.Check(t, []planted.Bug{
 		{Name: "acknowledge before write", Test: "TestKillKeepsAcknowledgedMessages/flushed_false_crc_false", Program: "tests/crash", Env: rounds("1"),
 			Edits: []planted.Edit{{File: "commitlog/appender.go", Old: copied, New: `
-				if mapped, at := seg.mapped, a.mu.pos-seg.Base; planted("acknowledge before write") {
+				if mapped, at := a.mu.cur.mapped, a.mu.pos-a.mu.cur.Base; planted("acknowledge before write") {
 					b = append([]byte(nil), b...)
 					mapped.Acquire()
 					go func() { pause(); copy(mapped.Bytes()[at:], b); mapped.Release() }()
