@@ -27,8 +27,13 @@ func BenchmarkDeleteTopicAfterOthers(b *testing.B) {
 			}
 			var first, last []float64
 			var sumOfFirst, sumOfLast float64
-			for range scaled(measured) {
-				one, other := early.next(b), late.next(b)
+			for turn := range scaled(measured) {
+				var one, other float64
+				if turn%2 == 0 { // a sync also pays for the writes of the other master before it
+					one, other = early.next(b), late.next(b)
+				} else {
+					other, one = late.next(b), early.next(b)
+				}
 				first, last = append(first, one), append(last, other)
 				sumOfFirst, sumOfLast = sumOfFirst+one, sumOfLast+other
 			}
