@@ -36,6 +36,7 @@ var forms = []form{
 	{name: "store", open: openStore},
 	{name: "node", open: openNodeWithWork, hasCatalogue: true},
 	{name: "pair", open: openPair, hasCatalogue: true},
+	{name: "unequal pair", open: openUnequalPair, hasCatalogue: true},
 	{name: "broker", open: openBroker, isInRealTime: true},
 }
 
@@ -151,11 +152,19 @@ func openNodeWithWork(t *testing.T, s *setup) system {
 	return target
 }
 
-// openPair opens a master whose appends wait for its slave, each on a volume of its own.
-func openPair(t *testing.T, s *setup) system {
+func openPair(t *testing.T, s *setup) system { return openPairOn(t, s, s.megabytes) }
+
+// openUnequalPair opens a pair whose master has ample space. As the manual advises, the segments fit the slave's disk.
+func openUnequalPair(t *testing.T, s *setup) system {
+	s.store.SegmentSize = s.bytes() / 8
+	return openPairOn(t, s, 8*s.megabytes)
+}
+
+// openPairOn opens a master whose appends wait for its slave, each on a volume of its own.
+func openPairOn(t *testing.T, s *setup, megabytesOfMaster int64) system {
 	o := node.Options{ClientAddress: "a", Store: s.store, Replication: replication.Options{Name: "a", Acks: 1}}
 	bubble.Connect(t, &o.Replication)
-	master := openNode(t, volume(t, s.megabytes), o)
+	master := openNode(t, volume(t, megabytesOfMaster), o)
 	o.ClientAddress, o.Replication.Name, o.Replication.Master = "b", "b", replication.At(o.Replication.Listen)
 	bubble.Connect(t, &o.Replication)
 	openNode(t, volume(t, s.megabytes), o)

@@ -62,7 +62,7 @@ type limit struct {
 }
 
 var limits = []limit{
-	{"count", func(_ *testing.T, s *setup) { s.topic.MaxMessages = 25 }, []string{"node", "pair"}},
+	{"count", func(_ *testing.T, s *setup) { s.topic.MaxMessages = 25 }, []string{"node", "unequal pair"}},
 	{"topic bytes", func(_ *testing.T, s *setup) { s.topic.MaxBytes = s.bytes() / 8 / queues }, []string{"node"}},
 	{"topic age", func(_ *testing.T, s *setup) { s.topic.MaxAge = s.age }, []string{"store"}},
 	{"store age", func(_ *testing.T, s *setup) { s.store.Retention.MaxAge = s.age }, []string{"node"}},

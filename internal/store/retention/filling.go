@@ -18,6 +18,8 @@ const (
 	// refusalInterval is the time between two runs while producers are refused. A consumer, a slave or an upload can
 	// release a segment at any moment.
 	refusalInterval = time.Second
+	// minGrowthForSlaves keeps tiny segments from causing a run each: see isDueEarly. It is in bytes.
+	minGrowthForSlaves = 4 << 20
 )
 
 // lastRun tells when the last run began, and where the log ended then.
@@ -47,13 +49,19 @@ func (m *Manager) isDueEarly() bool {
 	if m.hasRefused.Load() && time.Since(last.at) >= refusalInterval {
 		return true
 	}
+	grown, segment := m.options.Appender.End()-last.end, m.options.Log.SegmentSize()
+	// A master cannot measure the disks of its slaves, which need its trims and may hold only a few segments. That is
+	// only a guess, so it does not override an interval that the user has chosen.
+	mayFillSlave := m.options.Host.HasReplicas() && grown >= max(segment, minGrowthForSlaves)
+	if mayFillSlave && m.limits.Load().Interval == DefaultInterval {
+		return true
+	}
 	// A full disk has no room, and must not get a run for each of the few records that it still takes.
-	grown := (m.options.Appender.End() - last.end) * growthShare
-	if grown <= m.options.Log.SegmentSize() {
+	if grown*growthShare <= segment {
 		return false
 	}
 	room, _ := m.measureRoom()
-	return grown > room
+	return grown*growthShare > room
 }
 
 // measureRoom returns the bytes that the log's disk has left below Limits.RefuseAbove, and its size. A disk that cannot
