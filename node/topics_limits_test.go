@@ -378,10 +378,11 @@ func TestLimitedTopicNeedsNoSyncAndNoAllocation(t *testing.T) {
 	long.WithoutRace(t)
 	bubble.RunAlone(t, func(t *testing.T) { // no periodic sync is due while the clock stands still
 		m := newMember(t, "a", withoutChecks).open()
-		m.create(node.Topic{Name: topic, Queues: 2, MaxMessages: 100})
+		m.createsIdle(node.Topic{Name: topic, Queues: 2, MaxMessages: 100})
 		durable := m.Store().Replica().Ends().Durable
 		m.put(0, "limited", 300)
 		m.changeTopic(topic, func(t *node.Topic) { t.MaxMessages = 200 })
+		synctest.Wait()
 		if now := m.Store().Replica().Ends().Durable; now != durable {
 			t.Errorf("the log was synced from %d to %d", durable, now)
 		}
