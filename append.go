@@ -368,7 +368,9 @@ func (s *Store) putRecords(
 
 // encode adds the record of an admitted message to a batch.
 func (s *Store) encode(ctx context.Context, b *appendBatch, m *message.Message, now int64) error {
-	m = s.fitted(b, m)
+	if b.rule().IgnoresMaxBody {
+		m = work.Fit(m, s.options.RecordCRC)
+	}
 	given := *m
 	if given.BornTimestamp == 0 {
 		given.BornTimestamp = now

@@ -100,7 +100,9 @@ func minRecordSize(m *message.Message) int {
 func (s *Store) admitMessages(b *appendBatch, ms []*message.Message) (bytes int, _ error) {
 	segment := s.log.SegmentSize()
 	for i, m := range ms {
-		m = s.fitted(b, m)
+		if b.rule().IgnoresMaxBody && m != nil {
+			m = work.Fit(m, s.options.RecordCRC)
+		}
 		if err := m.Validate(s.options.RecordCRC); err != nil {
 			return 0, err
 		}
@@ -119,14 +121,6 @@ func (s *Store) admitMessages(b *appendBatch, ms []*message.Message) (bytes int,
 	return bytes, nil
 }
 
-// fitted returns a message as it is stored: see [work.Fit].
-func (s *Store) fitted(b *appendBatch, m *message.Message) *message.Message {
-	if b.rule().IgnoresMaxBody && m != nil {
-		return work.Fit(m, s.options.RecordCRC)
-	}
-	return m
-}
-
 // admitMessage returns an error if the store forbids a valid message.
 func (s *Store) admitMessage(b *appendBatch, m *message.Message) error {
 	// A record in the queue of attachments has no effect unless the journal names it.
@@ -136,7 +130,8 @@ func (s *Store) admitMessage(b *appendBatch, m *message.Message) error {
 	if m.UniqueKey != "" && s.window == nil {
 		return fmt.Errorf("%w: UniqueKey needs Options.Deduplication", ErrInvalid)
 	}
-	if isAccepted := b.rule().IgnoresMaxBody; s.catalog != nil && !isAccepted {
+	mayNameQueue := m.QueueID > 0 || len(m.Properties) > 0 // every topic has queue 0
+	if isAccepted := b.rule().IgnoresMaxBody; mayNameQueue && s.catalog != nil && !isAccepted {
 		if err := s.admitQueue(m); err != nil {
 			return err
 		}
