@@ -121,8 +121,9 @@ type Retention struct {
 	Readers func(topic string, queueID int32) iter.Seq2[string, int64]
 	// Interval is the time between checks of the ages, MaxBytes and TrimConsumed. 0: 10 s. File systems are measured
 	// every second or more often. A check comes early if a new segment begins after the log has grown by a quarter of
-	// the free space, and each second while producers are refused for lack of space. With replication and the default
-	// interval, a growth of one segment suffices, because a slave may have a smaller disk.
+	// the free space, and each second while producers are refused for lack of space. With replication, a growth of one
+	// segment suffices, because a slave may have a smaller disk. No check comes early for these reasons if Interval is
+	// longer than its default.
 	Interval time.Duration
 	// TopicMaxAge replaces MaxAge for the topics that it names, by a shorter or a longer one. An entry of 0 keeps its
 	// topic for ever. The store copies the map.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/warmlog/warmlog"
@@ -102,6 +103,20 @@ func TestStoreWithOversizedSegmentsNamesTheWayOut(t *testing.T) {
 			_, err := n.Append(t.Context(), &message.Message{Topic: topic, Body: make([]byte, mib)})
 			return err
 		})
+	})
+}
+
+func TestLongIntervalGetsNoEarlyCheck(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		o := warmlog.Options{Retention: warmlog.Retention{Interval: time.Hour}}
+		n := openNode(t, volume(t, 32), node.Options{Store: o})
+		must(t, n.CreateTopic(t.Context(), node.Topic{Name: topic, MaxMessages: 10}))
+		synctest.Wait() // for the check at the start
+		if refusal := fill(t, n, synctest.Wait); !isNoSpace(refusal) || n.Store().Stats().Min > 0 {
+			t.Fatalf("the log begins at %d, and producers get %v", n.Store().Stats().Min, refusal)
+		}
+		time.Sleep(time.Hour)
+		waitfor.AtLeast(t, "the beginning of the log", 1, func() int64 { return n.Store().Stats().Min })
 	})
 }
 

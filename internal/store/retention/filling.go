@@ -40,9 +40,13 @@ func (m *Manager) NoteGrowth() {
 // isDueEarly reports whether the store may have a limit, and either refuses producers or has given much of its free
 // space to the log since the last run.
 func (m *Manager) isDueEarly() bool {
+	limits := m.limits.Load()
+	if limits.Interval > DefaultInterval { // the user wants segments to stay for that long, or starts the runs
+		return false
+	}
 	// Only a run gets the limits of a node's topics from its catalogue, so any record of a topic may have brought one.
 	mayLimitTopics := m.HasSizes() || m.options.Queues.HasTopicRecords()
-	if !m.limits.Load().DeletesAnything() && !mayLimitTopics && !m.options.Queues.MayHaveRemoved() {
+	if !limits.DeletesAnything() && !mayLimitTopics && !m.options.Queues.MayHaveRemoved() {
 		return false
 	}
 	last := m.lastRun.Load()
@@ -50,10 +54,8 @@ func (m *Manager) isDueEarly() bool {
 		return true
 	}
 	grown, segment := m.options.Appender.End()-last.end, m.options.Log.SegmentSize()
-	// A master cannot measure the disks of its slaves, which need its trims and may hold only a few segments. That is
-	// only a guess, so it does not override an interval that the user has chosen.
-	mayFillSlave := m.options.Host.HasReplicas() && grown >= max(segment, minGrowthForSlaves)
-	if mayFillSlave && m.limits.Load().Interval == DefaultInterval {
+	// A master cannot measure the disks of its slaves, which need its trims and may hold only a few segments.
+	if m.options.Host.HasReplicas() && grown >= max(segment, minGrowthForSlaves) {
 		return true
 	}
 	// A full disk has no room, and must not get a run for each of the few records that it still takes.
