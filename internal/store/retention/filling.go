@@ -37,8 +37,9 @@ func (m *Manager) NoteGrowth() {
 	}
 }
 
-// isDueEarly reports whether the store may have a limit, and either refuses producers or has given much of its free
-// space to the log since the last run.
+// isDueEarly reports whether a run should begin before Limits.Interval has passed. That needs a store that may have a
+// limit, and an interval of at most the default. A run is then due if producers are refused, or if the log has grown
+// enough since the last run to threaten this disk or that of a slave.
 func (m *Manager) isDueEarly() bool {
 	limits := m.limits.Load()
 	if limits.Interval > DefaultInterval { // the user wants segments to stay for that long, or starts the runs
