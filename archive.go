@@ -1,6 +1,7 @@
 package warmlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -119,6 +120,9 @@ type ArchiveStats struct {
 	UploadedBytes   int64
 	DownloadedBytes int64
 	Memory          int64 // bytes in the caches of readers
+
+	// Branch is the name of the branch that the store writes: "original", unless the store is a copy. See [Archive].
+	Branch string
 }
 
 // FlushArchive waits until the archive has all visible messages, and has applied the trims, deletions and ages. Call it
@@ -146,6 +150,24 @@ func (s *Store) FlushArchive(ctx context.Context) error {
 	return nil
 }
 
+// TakeOverArchive makes a restored or copied store the owner of its archive. From then on it also deletes the objects
+// that it has inherited, once their messages are removed. Call it when the original is lost for good, and never in a
+// rehearsal. It does nothing at the owner, and the whole group shares its effect.
+//
+// The call drops the branch of the former owner, unless that has messages which this store has not inherited. Such a
+// branch keeps its objects until you drop it with offline.DropBranch, and the condition [ArchiveForked] names it.
+//
+// It begins with [Store.FlushArchive], and has the same errors.
+func (s *Store) TakeOverArchive(ctx context.Context) error {
+	if err := s.FlushArchive(ctx); err != nil {
+		return err
+	}
+	if err := s.archiver.TakeOver(ctx); err != nil {
+		return fmt.Errorf("take the archive over: %w", err)
+	}
+	return nil
+}
+
 // archiveShare is the part of the read-ahead's budget that the caches of the archive may take in addition.
 const archiveShare = 4
 
@@ -162,7 +184,7 @@ func (s *Store) newArchiver() *archiver.Archiver {
 
 // openArchive finds the archive of a recovered log.
 func (s *Store) openArchive(ctx context.Context) error {
-	return s.archiver.Open(ctx, s.Role() == getmessage.Slave && !parts.SetupOf(&s.options).KeepsOwnLog)
+	return s.archiver.Open(ctx, s.recovered.End, s.Role() == getmessage.Slave && !parts.SetupOf(&s.options).KeepsOwnLog)
 }
 
 // archiveHost implements [archiver.Host].
@@ -171,6 +193,8 @@ type archiveHost struct{ retentionHost }
 func (h archiveHost) Leads() bool {
 	return h.MayRoll() || h.IsMaster() && errors.Is(h.s.replicasRefusal(), parts.ErrTooFew)
 }
+
+func (h archiveHost) Inherited() int64 { return cmp.Or(h.s.inherited.Load(), h.s.recovered.End) }
 
 func (h archiveHost) Append(ctx context.Context, term int64, origin work.Origin, m *message.Message) (int64, error) {
 	class, r := work.Class{Origin: origin, ReplicasOptional: true}, h.s.Replica()

@@ -84,8 +84,8 @@ const (
 	// See docs/history.md#sources.
 	SourceAbsent = "source-absent"
 
-	// ArchiveFailed: the archive cannot be written or read. Segments stay beyond their limits, and readers of archived
-	// messages wait.
+	// ArchiveFailed: the archive has not been written or read for 10 s, or a page of its catalogue is lost. Segments stay
+	// beyond their limits, and readers of archived messages wait.
 	// Remedy: Fix the cause before the disk is full. A log that has an archive needs Options.Archive (--archive) at
 	// each start.
 	ArchiveFailed = "archive-failed"
@@ -100,11 +100,29 @@ const (
 	// Then restart.
 	ArchiveIncomplete = "archive-incomplete"
 
-	// ArchiveForked: another copy of this log has written to the bucket, such as a second master or the original of a
-	// backup. This store does not delete the objects that the other copy needs.
-	// Remedy: Make sure that the other copy has stopped. If you need its messages, restore them: see
-	// docs/backup.md#from-an-archive. Then delete the object that the cause names.
+	// ArchiveForked: the archive has several branches. Either this store is a copy, and the objects that it has
+	// inherited stay. Or a copy or a second master has published a head, and the objects that it needs stay.
+	// Remedy: If this copy has replaced its original, use "warmlog archive take-over" or [Store.TakeOverArchive]. Drop
+	// a branch that you no longer need with "warmlog archive drop". See docs/history.md#copies-and-branches.
 	ArchiveForked = "archive-forked"
+
+	// ArchiveAhead: the archive has messages that this log lacked when the store became the master, as after the restore
+	// of an old backup. New messages get their offsets. The condition lasts until the store is closed or that head is
+	// dropped.
+	// Remedy: If you need those messages, stop the store, and restore the head that the cause names: see
+	// docs/backup.md#from-an-archive. Otherwise reset the consumers that have read them, and restart.
+	ArchiveAhead = "archive-ahead"
+
+	// ArchiveExpired: most of the archive has expired at the start of a master. The cause says until when that can be
+	// undone.
+	// Remedy: If the age is a mistake, restart with the right one. See docs/history.md#undoing-a-wrong-age.
+	ArchiveExpired = "archive-expired"
+
+	// ArchiveUnswept: objects with removed messages stay in the bucket. Either an absent node would need them as the
+	// master, or the bucket refuses to delete them.
+	// Remedy: Start the named node, or give it up with "warmlog give-up" or Node.GiveUpSource. Otherwise check the
+	// permissions and the locks of the bucket.
+	ArchiveUnswept = "archive-unswept"
 
 	// RetentionFailed: retention could not measure a file system, delete a file, or save the offsets of consumers.
 	// Remedy: Fix the error in the cause. Retention tries again by itself.

@@ -296,6 +296,7 @@ func (s *Store) openView() {
 	})
 	s.history = history.History{
 		Queues: s.view, Fetched: s.fetched, Health: s.health, CheckRole: s.checkFetches, Get: s.Get,
+		Times: new(history.Times),
 	}
 	s.archiver = s.newArchiver()
 	others.SetArchive(s.archiver)

@@ -9,7 +9,8 @@
 // Inspect, Verify, Repair and Diff fail for a directory that is no store, and create no file there. A [ResidencyWatch]
 // may begin before its store exists.
 //
-// [RestoreArchive] makes a new store from an archive.
+// [RestoreArchive] makes a new store from an archive. [DropBranch] and [GiveUpPages] also work on its bucket, and can
+// run beside its stores.
 package offline
 
 import (

@@ -19,25 +19,32 @@ import (
 
 // RestoreOptions configure [RestoreArchive].
 type RestoreOptions struct {
-	// Head is the key of the state to restore, if several copies of the log have written to the bucket. Empty: the one
-	// that was written last.
+	// Head is the branch to restore, or the key of its head. Empty: the branch that owns the archive. It is required if
+	// another branch has newer messages, because that may be the store which has replaced the owner.
 	Head string
+	// At selects the state that the branch had at a time, by the clock of the bucket. The bucket has the states within
+	// the Grace of the archive. A running owner goes on to delete them, so start the store soon. Zero: the last state.
+	At time.Time
 	// QueueFileSize is that of [warmlog.Options]. The size of the segments is that of the archived log.
 	QueueFileSize int64
 }
 
 // Restored is the result of [RestoreArchive]. Its JSON is the output of the command restore.
 type Restored struct {
-	Head       string   `json:"head"`       // the key of the restored state
-	OtherHeads []string `json:"otherHeads"` // those of other copies of the log, the newest first
+	Head       string   `json:"head"`       // the key of the head of the restored branch
+	OtherHeads []string `json:"otherHeads"` // those of the other branches, the newest first
 	End        int64    `json:"end"`        // the physical offset up to which the archive has the log
 	// LastTime is the store time of the newest archived message, in ms since 1970; 0 if there is none.
 	LastTime int64 `json:"lastStoreTimestamp"`
 	Queues   int   `json:"queues"`
-	Messages int64 `json:"messages"` // between the bounds of the queues
+	Messages int64 `json:"messages"` // between the bounds of the queues, unless their objects are missing
 	Offsets  int   `json:"offsets"`  // of a consumer group in a queue
 	// Lacks describes what the lost store had, or may have had, and this one has not. Each item is one line.
 	Lacks []string `json:"lacks"`
+	// Written is the time of the restored state, in ms since 1970.
+	Written int64 `json:"writeTimestamp"`
+	// Branch is the name of the new branch that the store will write.
+	Branch string `json:"branch"`
 }
 
 // RestoreArchive makes a store from an archive, after the loss of all nodes. Open it as a master with the same bucket
@@ -45,8 +52,11 @@ type Restored struct {
 // the topics, groups and offsets that the master has uploaded last. An offset beyond the end of its queue moves to that
 // end. Give the other nodes of the group empty directories.
 //
-// RestoreArchive reads no messages, and changes nothing in the bucket. The directory must be new or empty. After a
-// crash or an error it is empty, or Open refuses it.
+// The store is a copy, which writes a branch of its own, so it may run beside its original. If it replaces that for
+// good, call [warmlog.Store.TakeOverArchive]. After a rehearsal, call [DropBranch].
+//
+// RestoreArchive lists the objects, but reads no messages, and changes nothing in the bucket. The directory must be new
+// or empty. After a crash or an error it is empty, or Open refuses it.
 func RestoreArchive(ctx context.Context, bucket archive.Bucket, dir string, o RestoreOptions) (*Restored, error) {
 	r, err := restore(ctx, bucket, layout.Store(dir), o)
 	if err != nil {
@@ -67,30 +77,69 @@ func restore(ctx context.Context, bucket archive.Bucket, paths layout.Store, o R
 	}
 	client := archived.NewClient(bucket, 0)
 	defer client.Close()
-	head, others, err := client.Choose(ctx, o.Head)
+	head, others, err := chooseState(ctx, client, o)
 	if err != nil {
 		return nil, err
 	}
+	lacks, err := client.Lacks(ctx, head.Root)
+	if err != nil {
+		return nil, err
+	}
+	origin := archived.Origin{Branch: archived.NewBranch(), End: head.Root.End}
 	r := describeRestore(head, others)
+	r.Branch = origin.Branch.String()
+	r.subtract(lacks)
 	tables, err := r.readTables(ctx, client, head.Root)
 	if err != nil {
 		return nil, err
 	}
 	return r, buildWithin(paths, func(work layout.Store) error {
-		if err := continueLog(ctx, work, head.Root, o); err != nil {
+		if err := continueLog(ctx, work, head.Root, origin, o); err != nil {
 			return err
 		}
 		return writeTables(work, tables)
 	})
 }
 
+// chooseState returns the state to restore, and the heads of the other branches.
+func chooseState(
+	ctx context.Context, c *archived.Client, o RestoreOptions,
+) (head archived.Published, others []archived.Published, err error) {
+	if head, others, err = c.Choose(ctx, o.Head); err != nil {
+		return head, nil, err
+	}
+	for _, other := range others {
+		if o.Head == "" && other.Root.HasNewerMessages(head.Root) {
+			const format = "%v has newer messages than %v, so it may have replaced that store: " +
+				"choose one with RestoreOptions.Head (--head), by its branch or its key"
+			return head, nil, fmt.Errorf(format, other, head)
+		}
+	}
+	if !o.At.IsZero() {
+		head, err = c.At(ctx, head, others, o.At)
+	}
+	return head, others, err
+}
+
+// maxListedLacks limits the missing objects that a restore names.
+const maxListedLacks = 10
+
+// subtract takes the messages of missing objects out of a report.
+func (r *Restored) subtract(lacks []archived.Lack) {
+	for i, l := range lacks {
+		if r.Messages -= l.Messages(); i < maxListedLacks {
+			r.Lacks = append(r.Lacks, fmt.Sprintf("%d messages, because %s is missing or corrupt", l.Messages(), l.Key))
+		}
+	}
+	if more := len(lacks) - maxListedLacks; more > 0 {
+		r.Lacks = append(r.Lacks, fmt.Sprintf("the messages of %d further missing objects", more))
+	}
+}
+
 func describeRestore(head archived.Published, others []archived.Published) *Restored {
 	root := head.Root
 	r := &Restored{Head: head.Key, OtherHeads: []string{}, End: root.End, LastTime: root.Latest}
-	for _, q := range root.Queues {
-		r.Queues++
-		r.Messages += q.Next - q.First
-	}
+	r.Queues, r.Messages, r.Written = len(root.Queues), root.Messages(), head.Modified.UnixMilli()
 	later := "the messages that were not uploaded"
 	if root.Latest > 0 {
 		later = "the messages after " + time.UnixMilli(root.Latest).UTC().Format(time.RFC3339Nano)
@@ -108,13 +157,15 @@ func describeRestore(head archived.Published, others []archived.Published) *Rest
 	}
 	for _, other := range others {
 		r.OtherHeads = append(r.OtherHeads, other.Key)
-		r.Lacks = append(r.Lacks, "the messages that only the head "+other.Key+" has")
+		r.Lacks = append(r.Lacks, fmt.Sprintf("the messages that only the head %v has", other))
 	}
 	return r
 }
 
 // continueLog creates a store whose empty log begins with the first segment after an archive.
-func continueLog(ctx context.Context, paths layout.Store, root *archived.Root, o RestoreOptions) (err error) {
+func continueLog(
+	ctx context.Context, paths layout.Store, root *archived.Root, origin archived.Origin, o RestoreOptions,
+) (err error) {
 	store, err := warmlog.OpenContext(ctx, string(paths), warmlog.Options{
 		Role: getmessage.Slave, SegmentSize: root.SegmentSize, QueueFileSize: o.QueueFileSize,
 	})
@@ -129,8 +180,11 @@ func continueLog(ctx context.Context, paths layout.Store, root *archived.Root, o
 		}
 	}
 	head := root.Head
-	head.End = (root.End + root.SegmentSize - 1) / root.SegmentSize * root.SegmentSize
+	head.End, head.Cut = (root.End+root.SegmentSize-1)/root.SegmentSize*root.SegmentSize, root.End
 	if err := store.Replica().AdoptNumbering(ctx, head.End, numbering); err != nil {
+		return err
+	}
+	if err := parts.Of(store).Archive.Join(origin); err != nil {
 		return err
 	}
 	return parts.Of(store).Archive.Adopt(head, 0)

@@ -3,6 +3,7 @@ package offline_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -112,9 +113,13 @@ func TestRestoredNodeContinuesQueuesAndGroups(t *testing.T) {
 		wantConsumed(t, n, topic, "billing", 120, 305)
 		wantConsumed(t, n, topic, "new", first, 305)
 	}
-	waitfor.Call(t, "the upload", n.Store().FlushArchive)
-	if stats := n.Store().Stats(); len(stats.Conditions) > 0 || stats.Archive.LostBytes > 0 {
-		t.Errorf("%v, %+v", stats.Conditions, stats.Archive)
+	waitfor.Call(t, "the take-over", n.Store().TakeOverArchive)
+	waitfor.State(t, "a store without conditions", func() (string, bool) {
+		all := n.Store().Stats().Conditions
+		return fmt.Sprint(all), len(all) == 0
+	})
+	if stats := n.Store().Stats().Archive; stats.LostBytes > 0 || stats.Branch != r.Branch {
+		t.Errorf("%+v", stats)
 	}
 	storetest.Must(t, n.Close())
 
@@ -156,23 +161,47 @@ func TestRestoreGoesOnWithoutUnusableTables(t *testing.T) {
 	}
 }
 
-func TestRestoreChoosesBetweenHeads(t *testing.T) {
+func TestRestoreTakesTheOwnerUnlessAnotherBranchHasNewerMessages(t *testing.T) {
 	t.Parallel()
 	bucket := archiveWithOffsets(t, "")
-	one, _ := mustRestore(t, bucket, "")
-	other, _ := mustRestore(t, bucket, "")
-	for i, dir := range []string{one, other} {
+	run := func(use func(*node.Node)) (branch string) {
+		dir, r := mustRestore(t, bucket, "original")
 		n := openArchivingNode(t, dir, bucket)
-		storetest.Append(t, n.Store(), "orders", 0, 10, i+1)
+		use(n)
 		waitfor.Call(t, "the upload", n.Store().FlushArchive)
 		storetest.Must(t, n.Close())
+		return r.Branch
 	}
-	_, newest := mustRestore(t, bucket, "")
-	if newest.Messages != 12 || len(newest.OtherHeads) != 1 {
-		t.Fatalf("%+v", newest)
+	run(func(n *node.Node) { storetest.Must(t, n.DeleteTopic(t.Context(), "orders")) })
+	_, owner := mustRestore(t, bucket, "")
+	if owner.Messages != 10 || len(owner.OtherHeads) != 1 {
+		t.Fatalf("beside a rehearsal: %+v", owner)
 	}
-	if _, r := mustRestore(t, bucket, newest.OtherHeads[0]); r.Messages != 11 || r.OtherHeads[0] != newest.Head {
-		t.Errorf("%+v", r)
+
+	later := run(func(n *node.Node) { storetest.Append(t, n.Store(), "orders", 0, 10, 2) })
+	_, err := offline.RestoreArchive(t.Context(), archive.Dir(bucket), t.TempDir(), offline.RestoreOptions{})
+	if text := fmt.Sprint(err); !strings.Contains(text, later) || !strings.Contains(text, "--head") {
+		t.Fatalf("beside newer messages: %v", err)
+	}
+	for head, want := range map[string]int64{later: 12, owner.Head: 10, owner.OtherHeads[0]: 0} {
+		if _, r := mustRestore(t, bucket, head); r.Messages != want || len(r.OtherHeads) != 2 {
+			t.Errorf("%s: %+v", head, r)
+		}
+	}
+}
+
+func TestRestoreReportsNoMessageOfAMissingObject(t *testing.T) {
+	t.Parallel()
+	bucket := archiveWithOffsets(t, "")
+	objects, err := filepath.Glob(filepath.Join(bucket, "data", "*"))
+	storetest.Must(t, err)
+	for _, harm := range []error{os.Truncate(objects[0], 10), nil} {
+		storetest.Must(t, harm)
+		_, r := mustRestore(t, bucket, "")
+		if r.Messages != 0 || !strings.Contains(strings.Join(r.Lacks, "\n"), filepath.Base(objects[0])) {
+			t.Errorf("%+v", r)
+		}
+		storetest.Must(t, os.RemoveAll(objects[0]))
 	}
 }
 

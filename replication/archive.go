@@ -1,6 +1,10 @@
 package replication
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/warmlog/warmlog/internal/files/archived"
+)
 
 // RocketMQ and releases up to 0.5 know no archive. As a master, such a node would delete segments before their upload,
 // and move consumers past the archived messages. So it must not get a log that has an archive:
@@ -19,3 +23,15 @@ var (
 )
 
 func (n *Node) hasArchive() bool { return n.parts.Archive.Head().Exists() }
+
+// joinArchive gives this store the branch of the node whose log it shares. So a restored backup that returns to its
+// group is no copy any more, whereas the empty slave of a copy becomes one.
+func (n *Node) joinArchive(w *welcome) error {
+	switch a := n.parts.Archive; {
+	case w.Archive.Exists():
+		return a.Join(w.Origin)
+	case w.WritesArchive && !a.IsEstablished(): // it copies nothing, because it has at least the log of the other node
+		return a.Join(archived.Origin{})
+	}
+	return nil
+}

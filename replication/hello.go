@@ -144,6 +144,10 @@ type welcome struct {
 	Archive archived.Head `json:"archive,omitzero"`
 	// KnowsArchives is as in the hello.
 	KnowsArchives bool `json:"knowsArchives,omitempty"`
+	// Origin is the branch of the archive in which the log continues, if it is a copy. WritesArchive is set if the log
+	// has an archive, and needs no new branch there. Releases up to 0.6 send neither.
+	Origin        archived.Origin `json:"origin,omitzero"`
+	WritesArchive bool            `json:"writesArchive,omitempty"`
 }
 
 // process identifies this run of the program.

@@ -133,6 +133,9 @@ func (c *copier) prepareLog(ctx context.Context, w *welcome) error {
 		}
 		begin = w.From
 	}
+	if err := c.n.joinArchive(w); err != nil {
+		return err
+	}
 	if err := c.n.parts.Archive.Adopt(w.Archive, begin); err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@ func (n *Node) place(h *hello) (welcome, error) {
 		Flush: n.o.AckFlushed, DeadAfter: n.o.maxSilence(), Term: st.Term, Policy: st.Policy,
 		KeepPoint: n.keepPointFor(h), Archive: n.parts.Archive.Offer(), KnowsArchives: true, Removals: st.Removals,
 	}
+	w.Origin, w.WritesArchive = n.parts.Archive.Origin(), n.parts.Archive.IsEstablished()
 	ours := core.History{Epochs: es, Min: ends.Min, End: ends.Written}
 	h.Epochs = ours.EpochsOf(h.history())
 	if h.Purpose != toFollow && es.Shared(h.Epochs, h.End) < h.End { // the other node would truncate its log

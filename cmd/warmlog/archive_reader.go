@@ -19,7 +19,7 @@ var errHeadOfStore = misuse{errors.New("--head requires an archive in place of D
 
 func registerHead(cmd *cobra.Command, key *string) {
 	cmd.Flags().StringVar(key, "head", "",
-		"`key` of the head to use in an archive that has several; inspect lists them (default the newest)")
+		"`branch`, or key of the head, to use in an archive that has several; inspect lists them (default the owner)")
 }
 
 // archiveReader reads one state of an archive without its store.
@@ -30,7 +30,7 @@ type archiveReader struct {
 	others []archived.Published
 }
 
-// readArchive calls use with the head of an archive that has a key, or with the newest one.
+// readArchive calls use with the head of an archive that has a branch or a key, or with that of the owner.
 func readArchive(ctx context.Context, location, head string, use func(*archiveReader) error) error {
 	o, err := parseLocation(location)
 	if err != nil {
@@ -51,7 +51,8 @@ func (r *archiveReader) notes() []string {
 		notes = append(notes, fmt.Sprintf("%d bytes of the log were deleted before their upload", lost))
 	}
 	for _, other := range r.others {
-		notes = append(notes, "another store has written to this archive, too: read its state with --head "+other.Key)
+		const format = "another store has written to this archive, in the branch %v: read its state with --head %s"
+		notes = append(notes, fmt.Sprintf(format, other.Root.Branch, other.Key))
 	}
 	return notes
 }

@@ -200,11 +200,11 @@ func (l *commandLine) checkArguments() error {
 // checkLocations refuses the URL of an archive where the command has no use for one. Other errors would repeat it with
 // any secret that it has, and a command that writes would create the directory "s3:".
 func (l *commandLine) checkLocations() error {
-	readsArchives := l.cmd.Flags().Lookup("head") != nil
+	readsArchives := l.cmd.Flags().Lookup("head") != nil || slices.Contains(argumentNames(l.cmd), "LOCATION")
 	for i, word := range l.arguments {
 		if isExpected := readsArchives && i == 0; !isExpected && strings.HasPrefix(word.text, "s3://") {
-			return errors.New("an archive is the first argument of cat, inspect, verify and restore, " +
-				"or the value of serve --archive\nusage: " + l.cmd.UseLine())
+			return errors.New("an archive is the first argument of cat, inspect, verify, restore and the " +
+				"subcommands of archive, or the value of serve --archive\nusage: " + l.cmd.UseLine())
 		}
 	}
 	return nil

@@ -48,7 +48,7 @@ also shows the work that serve would import, and the state for which serve would
 After a kill the offsets of groups include the commits in the log.
 
 ` + archiveArgumentHelp + `
-inspect then shows its size, its queues and its heads.`,
+inspect then shows its size, its queues, its branches, and the times for restore --at.`,
 		Example: `  warmlog inspect /data/store
   warmlog inspect s3://logs/broker-a
   warmlog inspect /data/store --json`,
@@ -56,7 +56,9 @@ inspect then shows its size, its queues and its heads.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case isArchive(args[0]):
-				return readArchive(cmd.Context(), args[0], head, a.inspectArchive)
+				return readArchive(cmd.Context(), args[0], head, func(r *archiveReader) error {
+					return a.inspectArchive(cmd.Context(), r)
+				})
 			case head != "":
 				return errHeadOfStore
 			}

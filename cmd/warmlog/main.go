@@ -137,7 +137,7 @@ The directory of a store is an argument or --dir. A switch is turned off as in -
 		a.trim(), a.master(), a.replicate(), a.serve(), a.nameService(), a.cluster(), a.demo())
 	root.AddCommand(a.status(), a.lags(), a.promote(), a.inSync(), a.reset(), a.giveUp(), a.removeNode(), a.restore())
 	root.AddCommand(a.arbiter(), a.voters())
-	root.AddCommand(a.topics(), a.groups(), a.users(), a.send())
+	root.AddCommand(a.topics(), a.groups(), a.users(), a.send(), a.archive())
 	a.registerVersion(root)
 	a.noteStart(root)
 	showReadableDefaults(root)

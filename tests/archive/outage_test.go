@@ -39,7 +39,8 @@ func TestOutageKeepsSegmentsAndLetsReadersWait(t *testing.T) {
 		if len(results) > 0 || st.Min > st.Archive.End || r.cause(warmlog.KeptUnarchived) == nil {
 			t.Fatalf("%d readers have ended; the log begins at %d; %+v", len(results), st.Min, st.Archive)
 		}
-		if st.Archive.Lag < 3*time.Second || st.Archive.LagBytes < 300*body || st.Archive.Requests > 50 {
+		rate := float64(st.Archive.Requests) / st.Archive.Lag.Seconds() // the readers share their requests
+		if st.Archive.Lag < 3*time.Second || st.Archive.LagBytes < 300*body || rate > 10 {
 			t.Errorf("wrong figures: %+v", st.Archive)
 		}
 

@@ -39,6 +39,9 @@ func TestConditionsHaveTheirDocumentedNames(t *testing.T) {
 		warmlog.ArchiveFailed:          health.ArchiveFailed,
 		warmlog.ArchiveIncomplete:      health.ArchiveIncomplete,
 		warmlog.ArchiveForked:          health.ArchiveForked,
+		warmlog.ArchiveAhead:           health.ArchiveAhead,
+		warmlog.ArchiveExpired:         health.ArchiveExpired,
+		warmlog.ArchiveUnswept:         health.ArchiveUnswept,
 		warmlog.KeptUnarchived:         health.KeptUnarchived,
 		warmlog.DeduplicationShortened: health.DeduplicationShortened,
 	} {

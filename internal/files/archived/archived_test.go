@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"math"
 	"math/bits"
 	"math/rand/v2"
 	"net/netip"
@@ -129,7 +130,7 @@ func TestSearchBisectsThePages(t *testing.T) {
 
 	// A trim that empties some pages, and ends within another one.
 	d := c.NewDraft(r, 2, 0)
-	must(t, d.Remove(t.Context(), queue(0), Removal{Trimmed: 3000*testSegment + 1}))
+	must(t, d.Remove(t.Context(), map[Name]Removal{queue(0): {Trimmed: 3000*testSegment + 1}}))
 	for hasMore := true; hasMore; must(t, err) {
 		hasMore, err = d.Prune(t.Context(), time.Millisecond)
 	}
@@ -222,7 +223,7 @@ func TestSweepDeletesTheLastRootOfAReplacedWriter(t *testing.T) {
 		write(t, bucket, 1, 1, one)
 		own := write(t, bucket, 1, 1, one) // with the same commit
 		time.Sleep(time.Hour)
-		_, err := newClient(t, bucket, 0).Sweep(t.Context(), own, time.Minute)
+		_, err := newClient(t, bucket, 0).NewSweeper(time.Minute).Sweep(t.Context(), own, math.MaxInt64)
 		must(t, errors.Join(slices.AppendSeq([]error{err}, newClient(t, bucket, 0).Verify(t.Context(), own))...))
 		if objects, _ := bucket.Files(t, "data/"); len(objects) != 1 {
 			t.Errorf("the bucket has %v", objects)
@@ -236,7 +237,7 @@ func TestSweepBesideAForkKeepsWhatWasJustRemoved(t *testing.T) {
 		c, base := newClient(t, bucket, 0), write(t, bucket, 1, 1, func(int64, int32) int { return 1 })
 		publishEmptied := func(writer ID, after int64) *Root {
 			d := c.NewDraft(base, 2, after)
-			must(t, d.Remove(t.Context(), queue(0), Removal{Trimmed: testSegment}))
+			must(t, d.Remove(t.Context(), map[Name]Removal{queue(0): {Trimmed: testSegment}}))
 			_, err := d.Prune(t.Context(), time.Millisecond)
 			must(t, err)
 			r, err := d.Write(t.Context(), writer)
@@ -248,7 +249,7 @@ func TestSweepBesideAForkKeepsWhatWasJustRemoved(t *testing.T) {
 		late := publishEmptied(3, early.Root.Commit)
 		for _, want := range []int{1, 0} {
 			for _, own := range []*Root{late, early} {
-				_, err := c.Sweep(t.Context(), own, time.Minute)
+				_, err := c.NewSweeper(time.Minute).Sweep(t.Context(), own, math.MaxInt64)
 				if objects, _ := bucket.Files(t, "data/"); len(objects) != want || err != nil {
 					t.Fatalf("writer %v leaves %d objects, want %d: %v", own.Writer, len(objects), want, err)
 				}

@@ -10,12 +10,16 @@ type Head struct {
 	Log    ID  `json:"log"`
 	Root   Ref `json:"root,omitzero"`   // zero: nothing was written yet
 	Writer ID  `json:"writer,omitzero"` // of the root; a writer only continues its own last root
+	// Branch is that of the root. Release 0.6 drops it, so [Root.Origin] counts once the root is loaded.
+	Branch Branch `json:"branch,omitempty"`
 	// The archive has all messages between the physical offsets Start and End, and maybe older ones. End can be lower
 	// than that of the root: see [Client.Load].
 	Start int64 `json:"start"`
 	End   int64 `json:"end"`
+	// Cut is the End of the root if the head ends later, or 0. A restored log begins with the next segment.
+	Cut int64 `json:"cut,omitempty"`
 
-	Objects int64 `json:"objects,omitempty"` // with messages
+	Objects int64 `json:"objects,omitempty"` // with messages that readers get
 	Bytes   int64 `json:"bytes,omitempty"`   // of those objects
 	Lost    int64 `json:"lost,omitempty"`    // bytes of the log that were deleted before their upload
 }
@@ -35,13 +39,17 @@ type Root struct {
 	Latest      int64 // the highest store time in the last object, in ms since 1970
 	// Queues has each queue that had a message before End, unless it was deleted.
 	Queues map[Name]Queue
+	Origin Origin
 
-	ancestors  []Ref // the last claim of each earlier writer
+	ancestors  []Ref // the last claim of each earlier writer in the branch
 	config     Ref
 	configHash ID
 	pages      []pageRef // by physical offset; the last one describes open
 	open       *page
-	origin     key // of the published copy that has, or may have, stood in for it
+	undo       undo
+
+	loadedFor Head // see [Root.IsOf]
+	standIn   key  // of the object that has, or may have, stood in for it
 }
 
 // Queue has the bounds of a queue in the archive.
@@ -59,7 +67,11 @@ type pageRef struct {
 	latest, time   int64 // the highest of its objects
 	objects, bytes int64
 	due            int64 // the time at which to look for removed messages in its objects; 0: never
+	hidden         usage // of the objects whose messages have all expired: see expiry.go
 }
+
+// usage is a number of objects with their size.
+type usage struct{ objects, bytes int64 }
 
 // page lists consecutive objects. It is immutable, unless it belongs to a draft.
 type page struct {
@@ -122,6 +134,16 @@ func (r *Root) code(c *codec) {
 		r.open = &page{}
 	}
 	r.open.code(c)
+	if c.decodes && len(c.bytes) == 0 { // release 0.6 ends here, and ignores the rest
+		return
+	}
+	r.Origin.code(c)
+	for i := range r.pages {
+		c.numbers(&r.pages[i].hidden.objects, &r.pages[i].hidden.bytes)
+	}
+	if r.undo.code(c); c.decodes {
+		r.Branch = r.Origin.Branch
+	}
 }
 
 func (p *page) code(c *codec) {
@@ -204,10 +226,18 @@ func (r *Root) pageAt(physical int64) int {
 	return sort.Search(len(r.pages)-1, func(i int) bool { return r.pages[i].to > physical })
 }
 
+// pageBegin returns the physical offset at which a page begins at the earliest.
+func (r *Root) pageBegin(i int) int64 {
+	if i == 0 {
+		return 0
+	}
+	return r.pages[i-1].to
+}
+
 // About the memory of decoded items, in bytes.
 const rowCost, spanCost, objectCost = 128, 32, 96
 
-// page returns a page of a root.
+// page returns a page of a root. The error is a corruption if the page is lost: see lost.go.
 func (c *Client) page(ctx context.Context, r *Root, i int) (*page, error) {
 	if i == len(r.pages)-1 {
 		return r.open, nil
@@ -218,9 +248,30 @@ func (c *Client) page(ctx context.Context, r *Root, i int) (*page, error) {
 		if isCorrupt(err) {
 			p, err = getDescription[page](c.ctx, c, k.in(copyFolder), 0, toEnd)
 		}
+		if isCorrupt(err) {
+			err = c.explainLoss(c.ctx, r, k, err)
+		}
 		if err != nil {
 			return nil, 0, err
 		}
 		return p, int64(len(p.rows)*rowCost + p.countSpans()*spanCost + len(p.objects)*objectCost), nil
 	}).await(ctx, c)
+}
+
+// Names returns the queues of a root by topic and id.
+func (r *Root) Names() []Name { return sortedNames(r.Queues) }
+
+// Messages returns the number of messages between the bounds of the queues.
+func (r *Root) Messages() (n int64) {
+	for _, q := range r.Queues {
+		n += q.Next - q.First
+	}
+	return n
+}
+
+// with returns the root with other bounds. It shares the pages.
+func (r *Root) with(queues map[Name]Queue) *Root {
+	other := *r
+	other.Queues = queues
+	return &other
 }

@@ -13,7 +13,6 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 	"github.com/warmlog/warmlog/archive"
-	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/message"
 )
@@ -47,7 +46,9 @@ type Client struct {
 	blocks  cache[[]byte]
 	loader  loader
 	cursors cursors
+	lost    lostPages
 
+	troubles                                 troubles
 	requests, failures, uploaded, downloaded atomic.Int64
 }
 
@@ -62,7 +63,8 @@ func NewClient(bucket archive.Bucket, budget int64) *Client {
 	c.pages.budget, c.footers.budget = budget/indexShare, budget/indexShare
 	c.blocks.budget = budget - 2*(budget/indexShare)
 	c.loader.client, c.loader.waiting = c, map[slot]*wish{}
-	c.cursors.all = map[remote.Name]cursor{}
+	c.cursors.all, c.troubles.all = map[remote.Name]cursor{}, map[*Trouble]bool{}
+	c.lost.all = map[Ref]bool{}
 	return c
 }
 
@@ -128,20 +130,26 @@ func (c *Client) request(ctx context.Context, size int64, do func(context.Contex
 	return err
 }
 
-// maxAttempts is how often an upload is tried before its draft is given up. S3 fails single requests now and then.
-const maxAttempts = 3
-
+// put uploads an object. Its key is new, so it is repeated only after a failure.
 func (c *Client) put(ctx context.Context, k key, data []byte) error {
+	isRepeated := false
 	put := func(ctx context.Context) error { return c.bucket.Put(ctx, k.String(), data) }
-	for attempt := 1; ; attempt++ {
+	return c.retry(ctx, patiently, func() error {
 		err := c.request(ctx, int64(len(data)), put)
-		if err == nil {
+		// A bucket that locks its objects refuses the repetition of a request whose answer was lost.
+		if isRepeated && errors.Is(err, archive.ErrDenied) && c.exists(ctx, k) == nil {
+			err = nil
+		}
+		if isRepeated = true; err == nil {
 			c.uploaded.Add(int64(len(data)))
 		}
-		if err == nil || attempt == maxAttempts || !wake.Pause(ctx, retryPause) {
-			return err
-		}
-	}
+		return err
+	})
+}
+
+// putMarker writes an object that says all by its key.
+func (c *Client) putMarker(ctx context.Context, k key) error {
+	return c.putDescription(ctx, k, func(*codec) {})
 }
 
 // putDescription writes an object that has only a description.
@@ -154,14 +162,26 @@ func (c *Client) putDescription(ctx context.Context, k key, code func(*codec)) e
 }
 
 func (c *Client) delete(ctx context.Context, k key) error {
-	return c.request(ctx, 0, func(ctx context.Context) error { return c.bucket.Delete(ctx, k.String()) })
+	return c.retry(ctx, briefly, func() error {
+		return c.request(ctx, 0, func(ctx context.Context) error { return c.bucket.Delete(ctx, k.String()) })
+	})
 }
 
 // toEnd is the length of a read of a whole object, which gets the time for typicalSize bytes.
 const toEnd, typicalSize = -1, 1 << 20
 
-// get passes a part of an object to read. The error is a corruption if the object is missing.
+// exists returns a corruption if an object is missing.
+func (c *Client) exists(ctx context.Context, k key) error {
+	return c.get(ctx, k, 0, 1, func(io.Reader) error { return nil })
+}
+
+// get passes a part of an object to read, again after a failure. The error is a corruption if the object is missing.
 func (c *Client) get(ctx context.Context, k key, offset, length int64, read func(io.Reader) error) error {
+	return c.retry(ctx, briefly, func() error { return c.getOnce(ctx, k, offset, length, read) })
+}
+
+// getOnce is one attempt of get.
+func (c *Client) getOnce(ctx context.Context, k key, offset, length int64, read func(io.Reader) error) error {
 	select {
 	case c.reads <- struct{}{}:
 		defer func() { <-c.reads }()
@@ -205,11 +225,25 @@ func getDescription[T any, P described[T]](ctx context.Context, c *Client, k key
 // listed is an object of this package in the list of a bucket.
 type listed struct {
 	key
+	size     int64
 	modified time.Time
 }
 
-// list calls each for the objects in a folder, of whichever log. It fails if the list stands still.
-func (c *Client) list(ctx context.Context, f folder, each func(listed)) error {
+// list returns the objects of a log in a folder. The log 0 stands for all, and so does the empty folder.
+func (c *Client) list(ctx context.Context, f folder, log ID) (all []listed, err error) {
+	err = c.retry(ctx, briefly, func() error {
+		all = nil
+		return c.listOnce(ctx, f, func(l listed) {
+			if log == 0 || l.log == log {
+				all = append(all, l)
+			}
+		})
+	})
+	return all, err
+}
+
+// listOnce calls each for the objects in a folder, of whichever log. It fails if the list stands still.
+func (c *Client) listOnce(ctx context.Context, f folder, each func(listed)) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	timer := time.AfterFunc(baseTimeout, func() {
@@ -223,7 +257,7 @@ func (c *Client) list(ctx context.Context, f folder, each func(listed)) error {
 			return cmp.Or(context.Cause(ctx), err)
 		}
 		if k, ok := parseKey(object.Key); ok {
-			each(listed{k, object.Modified})
+			each(listed{k, object.Size, object.Modified})
 		}
 		timer.Reset(baseTimeout)
 	}

@@ -37,6 +37,9 @@ func (c *Client) Config(ctx context.Context, r *Root) (map[string][]byte, error)
 	return all, nil
 }
 
+// ForgetConfig makes the next call of [Draft.SetConfig] upload the files.
+func (d *Draft) ForgetConfig() { d.config, d.configHash, d.IsChanged = Ref{}, 0, true }
+
 // SetConfig uploads the files, unless they are unchanged.
 func (d *Draft) SetConfig(ctx context.Context, files *Config) error {
 	var fields codec

@@ -8,10 +8,19 @@
 // Nothing in the bucket is ever changed. A writer makes a [Draft] of the present root, uploads new objects under random
 // keys, and gets a [Head] that names the new root. The change counts once the log has that head. So the log decides
 // between two masters, and the bucket needs no conditional writes. The writer then publishes a copy of the root, for
-// readers without the log, and as its claim to the objects: see [Client.Sweep].
+// readers without the log, and as its claim to the objects.
 //
-// Another copy of the log may use the same bucket, so no object is deleted that a published head needs. removal.go
-// takes messages out of the catalogue and its objects, and sweep.go deletes the objects that are left unused.
+//	branches.go   copies of a store, the owner of the archive, and the choice of a head
+//	load.go       the root that stands in for a missing one
+//	past.go       the earlier states of a branch
+//	removal.go    how messages leave the catalogue and its objects
+//	expiry.go     expiries that can be undone
+//	sweep.go      the deletion of unused objects, with the exceptions in spared.go
+//	lost.go       readers of a lost page
+//	lacks.go      missing objects, and their replacement from the log
+//	retry.go      failing requests
+//
+// Invariant: no object is deleted that a published head needs.
 //
 // Invariant: no byte is used before its checksum was compared. A message counts as corrupt or missing only if the
 // bucket has answered so twice, and still has the root that names its object.

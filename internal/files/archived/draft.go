@@ -15,7 +15,7 @@ const (
 )
 
 // Draft is the next root while it is being made. It is not safe for concurrent use. After an error the caller closes
-// it, and leaves its objects to [Client.Sweep].
+// it, and leaves its objects to [Sweeper.Sweep].
 type Draft struct {
 	Root
 	IsChanged bool
@@ -23,18 +23,25 @@ type Draft struct {
 	client  *Client
 	commit  int64
 	now     int64 // ms since 1970
+	lastID  ID    // the IDs count up from a random number, so that they differ although a branch takes half of the bits
 	uploads []chan error
+	// hasUploaded is set once the failure of the draft would waste an object.
+	hasUploaded bool
+	isPatch     bool // see [Draft.Patch]
 }
 
 // NewDraft begins a change of a root at a time in ms since 1970. Its commit lies above that of base, and above after.
 func (c *Client) NewDraft(base *Root, now, after int64) *Draft {
-	d := &Draft{Root: *base, client: c, commit: max(base.Root.Commit, after) + 1, now: max(now, 1)}
-	d.Queues, d.pages = maps.Clone(base.Queues), slices.Clone(base.pages)
+	d := &Draft{Root: *base, client: c, commit: max(base.Root.Commit, after) + 1, now: max(now, 1), lastID: NewID()}
+	d.Queues, d.pages, d.undo = maps.Clone(base.Queues), slices.Clone(base.pages), base.undo.clone()
 	d.open = base.open.filter(func(_ Name, s span) span { return s })
 	return d
 }
 
-func (d *Draft) newKey(f folder) key { return d.key(f, Ref{d.commit, NewID()}) }
+func (d *Draft) newKey(f folder) key {
+	d.lastID++
+	return d.key(f, Ref{d.commit, d.Origin.Branch.mark(d.lastID)})
+}
 
 // await waits until at most a number of uploads are under way.
 func (d *Draft) await(most int) (err error) {
@@ -59,7 +66,7 @@ func (d *Draft) upload(ctx context.Context, b *Builder) (Object, error) {
 	}
 	o.time, o.written = min(max(b.Time, 0), maxNumber), d.now
 	done := make(chan error, 1)
-	d.uploads = append(d.uploads, done)
+	d.uploads, d.hasUploaded = append(d.uploads, done), true
 	go func() { done <- d.client.put(ctx, k, data) }()
 	return o, nil
 }
@@ -87,7 +94,7 @@ func (d *Draft) Add(ctx context.Context, b *Builder) error {
 		d.open.objects, d.Latest = append(d.open.objects, o), o.Latest
 	}
 	d.extend(b.To)
-	if len(d.open.objects) >= maxPageObjects || d.open.countSpans() >= maxPageSpans {
+	if isFull := len(d.open.objects) >= maxPageObjects || d.open.countSpans() >= maxPageSpans; isFull && !d.isPatch {
 		return d.endPage(ctx)
 	}
 	return nil
@@ -96,7 +103,7 @@ func (d *Draft) Add(ctx context.Context, b *Builder) error {
 // extend moves the end of the archive.
 func (d *Draft) extend(end int64) {
 	last := &d.pages[len(d.pages)-1]
-	*last, d.End, d.IsChanged = d.open.describe(pageRef{to: end, due: last.due}), end, true
+	*last, d.End, d.IsChanged = d.open.describe(pageRef{to: end, due: last.due, hidden: last.hidden}), end, true
 	for name, q := range d.Queues {
 		if q.First == q.Next {
 			d.Queues[name] = Queue{end, q.Next, q.Next}
@@ -107,6 +114,9 @@ func (d *Draft) extend(end int64) {
 // Skip continues the archive at a physical offset, because the log below it was deleted before its upload.
 func (d *Draft) Skip(to int64) {
 	d.Lost, d.Start = d.Lost+to-d.End, to
+	for i := range d.undo.expiries {
+		d.undo.expiries[i].start = to
+	}
 	d.extend(to)
 }
 
@@ -159,9 +169,10 @@ func (d *Draft) Write(ctx context.Context, writer ID) (*Root, error) {
 		r.ancestors = append(slices.Clone(r.ancestors[max(len(r.ancestors)+1-maxAncestors, 0):]), r.claim())
 	}
 	r.Root, r.Writer, r.Objects, r.Bytes = k.Ref, writer, 0, 0
-	r.origin = r.key(headFolder, r.claim())
+	r.Branch, r.Cut = r.Origin.Branch, 0
 	for _, p := range r.pages {
-		r.Objects, r.Bytes = r.Objects+p.objects, r.Bytes+p.bytes
+		r.Objects, r.Bytes = r.Objects+max(p.objects-p.hidden.objects, 0), r.Bytes+max(p.bytes-p.hidden.bytes, 0)
 	}
+	r.loadedFor, r.standIn = r.Head, r.key(headFolder, r.claim())
 	return &r, d.client.putDescription(ctx, k, r.code)
 }

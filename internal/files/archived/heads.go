@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"maps"
 	"slices"
 	"time"
 
@@ -32,16 +30,17 @@ func (c *Client) Withdraw(ctx context.Context, h Head) error {
 	return c.delete(ctx, h.key(headFolder, h.claim()))
 }
 
-// Published is a root that a master has published.
+// Published is the last root of a branch.
 type Published struct {
 	Key      string
 	Modified time.Time
 	Root     *Root
+	IsOwner  bool // its branch owns the archive
 }
 
-// listHeads returns the published roots of all logs, the newest first.
-func (c *Client) listHeads(ctx context.Context) (all []listed, err error) {
-	err = c.list(ctx, headFolder, func(l listed) { all = append(all, l) })
+// listHeads returns the published roots of a log, or of all logs for 0, the newest first.
+func (c *Client) listHeads(ctx context.Context, log ID) ([]listed, error) {
+	all, err := c.list(ctx, headFolder, log)
 	slices.SortFunc(all, func(a, b listed) int {
 		return cmp.Or(b.modified.Compare(a.modified), cmp.Compare(b.Commit, a.Commit), cmp.Compare(a.ID, b.ID))
 	})
@@ -54,27 +53,34 @@ func (c *Client) getPublished(ctx context.Context, k key) (*Root, error) {
 	if !isCorrupt(corruption) {
 		return r, corruption
 	}
-	var candidates []key
-	err := c.list(ctx, rootFolder, func(l listed) {
-		if l.log == k.log && l.Commit == k.Commit {
-			candidates = append(candidates, l.key)
-		}
-	})
-	for _, one := range candidates {
-		if r, err := getDescription[Root](ctx, c, one, 0, toEnd); err == nil && r.Writer == k.ID {
+	roots, err := c.list(ctx, rootFolder, k.log)
+	for _, one := range slices.DeleteFunc(roots, func(l listed) bool { return l.Commit != k.Commit }) {
+		if r, err := getDescription[Root](ctx, c, one.key, 0, toEnd); err == nil && r.Writer == k.ID {
 			return r, nil
 		}
 	}
 	return nil, cmp.Or(err, corruption)
 }
 
-// Heads returns the published roots from which no other one descends, the newest first. There are several only if two
-// copies of a log, or two logs, have written to the bucket.
-func (c *Client) Heads(ctx context.Context) (all []Published, _ error) {
-	heads, err := c.listHeads(ctx)
+// Heads returns the published roots from which no other one descends, the newest first. There is one for each branch,
+// and a further one for each master that has gone on beside its successor.
+func (c *Client) Heads(ctx context.Context) ([]Published, error) { return c.headsOf(ctx, 0) }
+
+// headsOf is Heads for one log, or for all if that is 0.
+func (c *Client) headsOf(ctx context.Context, log ID) ([]Published, error) {
+	heads, err := c.listHeads(ctx, log)
 	if err != nil {
 		return nil, err
 	}
+	owners, err := c.listOwners(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return c.readHeads(ctx, heads, owners)
+}
+
+// readHeads returns those of some listed heads from which no other one descends.
+func (c *Client) readHeads(ctx context.Context, heads []listed, o owners) (all []Published, _ error) {
 	for _, l := range heads {
 		if slices.ContainsFunc(all, func(p Published) bool { return p.Root.descendsFrom(l.Ref) }) {
 			continue
@@ -83,15 +89,16 @@ func (c *Client) Heads(ctx context.Context) (all []Published, _ error) {
 		if err != nil {
 			return nil, err
 		}
+		r.standIn = l.key
 		all = slices.DeleteFunc(all, func(p Published) bool { return r.descendsFrom(p.Root.claim()) })
-		all = append(all, Published{l.key.String(), l.modified, r})
+		all = append(all, Published{l.key.String(), l.modified, r, r.Branch == o.of(r.Log)})
 	}
 	return all, nil
 }
 
 // CheckOwner returns an archive.ErrOtherLog if only other logs than one have published a root.
 func (c *Client) CheckOwner(ctx context.Context, log ID) error {
-	heads, err := c.listHeads(ctx)
+	heads, err := c.listHeads(ctx, 0)
 	if err != nil || len(heads) == 0 || slices.ContainsFunc(heads, func(l listed) bool { return l.log == log }) {
 		return err
 	}
@@ -108,68 +115,13 @@ func (c *Client) Probe(ctx context.Context, r *Root) error {
 	if r.Root == (Ref{}) {
 		return c.CheckOwner(ctx, r.Log)
 	}
-	for _, k := range [...]key{r.key(rootFolder, r.Root), r.origin} {
-		if err := c.get(ctx, k, 0, 1, func(io.Reader) error { return nil }); !isCorrupt(err) {
+	for _, k := range [...]key{r.key(rootFolder, r.Root), r.standIn} {
+		if err := c.exists(ctx, k); !isCorrupt(err) {
 			return err
 		}
 	}
 	return fmt.Errorf("%v: %w", c.bucket, ErrNoRoot)
 }
 
-// Load returns the catalogue of a head, without the objects beyond the End of that head.
-//
-// The head of an old backup, or of a slave that has long been away, can name a root that is deleted. A published
-// descendant then stands in. It has the same messages below End, except for those that were removed since.
-func (c *Client) Load(ctx context.Context, h Head) (*Root, error) {
-	if h.Root == (Ref{}) {
-		return &Root{Head: h, Queues: map[Name]Queue{}, pages: []pageRef{{to: h.End}}, open: &page{}}, nil
-	}
-	r, err := getDescription[Root](ctx, c, h.key(rootFolder, h.Root), 0, toEnd)
-	if isCorrupt(err) {
-		r, err = c.findDescendant(ctx, h)
-	}
-	if err != nil {
-		return nil, err
-	}
-	r.origin = r.key(headFolder, r.claim())
-	if h.End < r.End {
-		err = c.cut(ctx, r, h.End)
-	}
-	if i := slices.IndexFunc(r.ancestors, func(a Ref) bool { return a.ID == h.Writer }); i >= 0 {
-		r.ancestors = r.ancestors[:i]
-	}
-	r.Head = h
-	return r, err
-}
-
-func (c *Client) findDescendant(ctx context.Context, h Head) (*Root, error) {
-	all, err := c.Heads(ctx)
-	for _, p := range all {
-		if p.Root.descendsFrom(h.claim()) {
-			return p.Root, nil
-		}
-	}
-	if err == nil || isCorrupt(err) {
-		err = c.CheckOwner(ctx, h.Log)
-	}
-	return nil, cmp.Or(err, fmt.Errorf("%s: %w", c.nameOf(h.key(rootFolder, h.Root)), ErrNoRoot))
-}
-
-// cut takes the objects beyond a physical offset out of a root that was just read. The ends of its queues stay too
-// high, until a writer calls [Draft.Number].
-func (c *Client) cut(ctx context.Context, r *Root, end int64) error {
-	i := r.pageAt(end)
-	last, err := c.page(ctx, r, i)
-	if err != nil {
-		return err
-	}
-	r.open = last.filter(func(_ Name, s span) span {
-		if last.objects[s.object].To > end {
-			return span{}
-		}
-		return s
-	})
-	r.pages = append(r.pages[:i], r.open.describe(pageRef{to: end, due: r.pages[i].due}))
-	maps.DeleteFunc(r.Queues, func(_ Name, q Queue) bool { return q.Floor >= end })
-	return nil
-}
+// NameOf returns the path or the URL of a published root.
+func (c *Client) NameOf(p Published) string { return c.nameOf(p.Root.key(headFolder, p.Root.claim())) }

@@ -38,6 +38,31 @@ func (id *ID) UnmarshalText(text []byte) error {
 	return err
 }
 
+// Branch names the roots that one store, or one group, writes: see branches.go. The IDs of its objects begin with it,
+// unless it is the branch 0, with which each archive begins.
+type Branch uint32
+
+// NewBranch returns a branch that is not 0.
+func NewBranch() Branch { return Branch(rand.Uint32() | 1) }
+
+func (b Branch) String() string {
+	if b == 0 {
+		return "original"
+	}
+	return fmt.Sprintf("%08x", uint32(b))
+}
+
+// branchFrom is the number of bits below the branch in the ID of an object.
+const branchFrom = 32
+
+// mark returns an ID for an object of the branch.
+func (b Branch) mark(id ID) ID {
+	if b == 0 {
+		return id
+	}
+	return ID(b)<<branchFrom | id&(1<<branchFrom-1)
+}
+
 // Ref identifies an object of a log. The zero value is none.
 type Ref struct {
 	Commit int64 `json:"commit"` // the number of the root for which it was written, from 1 on
@@ -55,6 +80,11 @@ const (
 	pageFolder   folder = "catalog/pages/"
 	copyFolder   folder = "catalog/copies/" // of pages
 	headFolder   folder = "heads/"          // copies of roots, with the ID of their writer
+
+	// Release 0.6 ignores the markers in these folders.
+	clockFolder folder = "clock/"            // one for each sweep, whose time is that of the bucket
+	ownerFolder folder = "owners/"           // one for each take-over, with its number and its branch
+	lostFolder  folder = "catalog/given-up/" // one for each page that was given up
 )
 
 // key is the place of an object in the bucket.
@@ -80,7 +110,8 @@ func (k key) original() key {
 func parseKey(text string) (k key, ok bool) {
 	dir, name := path.Split(text)
 	switch k.folder = folder(dir); k.folder {
-	case dataFolder, configFolder, rootFolder, pageFolder, copyFolder, headFolder:
+	case dataFolder, configFolder, rootFolder, pageFolder, copyFolder, headFolder, clockFolder, ownerFolder,
+		lostFolder:
 		_, err := fmt.Sscanf(name, "%x-%d-%x", &k.log, &k.Commit, &k.ID)
 		return k, err == nil && k.String() == text && k.Commit < maxNumber/2
 	}

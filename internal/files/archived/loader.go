@@ -137,7 +137,7 @@ func (c *Client) readBlocks(
 	defer buffers.Put(buffer)
 	attempt := func(isFinal bool) error {
 		from, to := f.blocks[first].offset, f.blocks[last].offset+f.blocks[last].size
-		return c.get(ctx, f.key, from, to-from, func(body io.Reader) error {
+		return c.getOnce(ctx, f.key, from, to-from, func(body io.Reader) error {
 			for ; first <= last; first++ {
 				plain, err := c.readBlock(body, f, first, buffer)
 				if counts := isFinal && isCorrupt(err); err != nil && !counts {
@@ -148,10 +148,10 @@ func (c *Client) readBlocks(
 			return nil
 		})
 	}
-	err := attempt(false)
+	err := c.retry(ctx, briefly, func() error { return attempt(false) })
 	if isCorrupt(err) {
 		if err = c.Probe(ctx, r); err == nil {
-			err = attempt(true)
+			err = c.retry(ctx, briefly, func() error { return attempt(true) })
 		}
 	}
 	for ; first <= last; first++ {

@@ -99,7 +99,7 @@ func (c *Client) readAhead(r *Root, reader remote.Name, reached Target, from, to
 	cancel() // a missing page is requested, and serves the next call
 	name, objects := Name{Topic: reader.Topic, ID: reader.QueueID}, 0
 	for at, err := range c.spans(impatient, r, name, reached) {
-		if objects++; err != nil || at.first >= to || objects > aheadObjects {
+		if objects++; err != nil || at.lost != nil || at.first >= to || objects > aheadObjects {
 			break
 		}
 		if at.next <= from {

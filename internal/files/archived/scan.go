@@ -119,6 +119,9 @@ func (c *Client) Verify(ctx context.Context, r *Root) iter.Seq[error] {
 			}
 			live, _ := r.count(p)
 			for j := 0; j < len(p.objects) && goesOn; j++ {
+				if live[j] == 0 { // no reader needs it
+					continue
+				}
 				for _, err := range c.verifyObject(ctx, r, &p.objects[j], live[j]) {
 					report(err)
 				}

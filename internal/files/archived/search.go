@@ -11,12 +11,17 @@ import (
 )
 
 // Target selects the first message of a queue that has at least a queue offset, a physical offset and a store time.
-type Target struct{ Offset, Physical, Time int64 }
+type Target struct {
+	Offset, Physical, Time int64
+
+	page int // no earlier one has it
+}
 
 // located is a span with its object.
 type located struct {
 	span
 	*Object
+	lost error // is set if the span is in a lost page; the object then has only the bounds of that page
 }
 
 // spans yields the spans of a queue that may have a target, from its offset on, and the error that ends them.
@@ -24,36 +29,56 @@ func (c *Client) spans(ctx context.Context, r *Root, name Name, t Target) iter.S
 	return func(yield func(located, error) bool) {
 		q := r.Queues[name]
 		t.Offset, t.Physical = max(t.Offset, q.First), max(t.Physical, q.Floor)
-		for i := r.pageAt(t.Physical); i < len(r.pages) && t.Offset < q.Next; i++ {
+		for i := max(r.pageAt(t.Physical), t.page); i < len(r.pages) && t.Offset < q.Next; i++ {
 			if r.pages[i].latest < t.Time {
 				continue
 			}
-			p, err := c.findPage(ctx, r, &i, name, t.Offset)
+			found, err := c.findPage(ctx, r, &i, name, t.Offset)
 			if err != nil {
 				yield(located{}, err)
 				return
 			}
-			for _, s := range p.rows[name].spans {
-				o := &p.objects[s.object]
+			for _, s := range found.spans {
+				o := &found.objects[s.object]
 				s.first = max(s.first, t.Offset)
-				if s.first < s.next && o.To > t.Physical && o.Latest >= t.Time && !yield(located{s, o}, nil) {
+				mayHave := s.first < s.next && o.To > t.Physical && o.Latest >= t.Time
+				if mayHave && !yield(located{s, o, found.lost}, nil) {
 					return
 				}
 			}
-			t.Offset = max(t.Offset, p.rows[name].next)
+			t.Offset = max(t.Offset, found.next)
 		}
 	}
 }
 
+// paged is a queue in one page.
+type paged struct {
+	row
+	objects []Object
+	lost    error // see located
+}
+
+// inPage returns a queue in a page of a root, even in a lost one.
+func (c *Client) inPage(ctx context.Context, r *Root, i int, name Name) (paged, error) {
+	p, err := c.page(ctx, r, i)
+	switch {
+	case isCorrupt(err):
+		return c.inLostPage(ctx, r, i, name, err)
+	case err != nil:
+		return paged{}, err
+	}
+	return paged{row: p.rows[name], objects: p.objects}, nil
+}
+
 // findPage advances an index to the first page in which a queue passes an offset, or to the open one. It tries the page
 // at the index first, which is that of a sequential reader.
-func (c *Client) findPage(ctx context.Context, r *Root, low *int, name Name, offset int64) (*page, error) {
-	found := r.open
+func (c *Client) findPage(ctx context.Context, r *Root, low *int, name Name, offset int64) (paged, error) {
+	found := paged{row: r.open.rows[name], objects: r.open.objects}
 	for high, probe := len(r.pages)-1, *low; *low < high; probe = (*low + high) / 2 {
-		switch p, err := c.page(ctx, r, probe); {
+		switch p, err := c.inPage(ctx, r, probe, name); {
 		case err != nil:
-			return nil, err
-		case p.rows[name].next > offset:
+			return paged{}, err
+		case p.next > offset:
 			found, high = p, probe
 		default:
 			*low = probe + 1
@@ -89,6 +114,10 @@ func (c *Client) find(ctx context.Context, r *Root, name Name, t Target, needsRe
 		run := Run{First: at.first, Next: at.next, in: at}
 		if !needsRecords && t.Time <= 0 && t.Physical <= max(at.From, r.Queues[name].Floor) {
 			return run, nil
+		}
+		if at.lost != nil {
+			run.Corrupt, err = skipped(at.lost)
+			return run, err
 		}
 		if err = c.narrow(ctx, r, name, t, &run); errors.As(err, &run.Corrupt) {
 			err = nil
@@ -165,6 +194,7 @@ func (c *Client) eachRecord(
 func (c *Client) Record(ctx context.Context, r *Root, physical int64) (run Run, err error) {
 	p, err := c.page(ctx, r, r.pageAt(physical))
 	if err != nil {
+		run.Corrupt, err = skipped(err)
 		return run, err
 	}
 	i := slices.IndexFunc(p.objects, func(o Object) bool { return o.From <= physical && physical < o.To })

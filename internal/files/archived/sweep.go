@@ -3,6 +3,8 @@ package archived
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"time"
@@ -10,129 +12,221 @@ import (
 
 // Swept is the result of a sweep.
 type Swept struct {
-	Forks []string // the roots that other copies of the log have published
-	// Outdated is a commit after which the caller should write a new root, or 0. Either a fork descends from the own
-	// root, and would delete its objects. Or unused objects of later commits stay until then.
+	Standing
+	// Outdated is a commit after which the caller should write a new root, or 0. Either another master descends from
+	// the own root, and would replace it. Or unused objects of later commits stay until then.
 	Outdated int64
+	// Missing are the lacks of the own root, and LacksConfig is set if its tables are missing.
+	Missing     []Lack
+	LacksConfig bool
+	// Held is the number of replaced objects that stay for a node, and HeldUntil the commit that releases all of them.
+	Held      int
+	HeldUntil int64
+	// Undeleted is the number of unused objects that the bucket has refused to delete, and Refusal the first error.
+	Undeleted int
+	Refusal   error
 }
 
+// Standing is the place of a root among the published ones.
+type Standing struct {
+	IsOwner bool
+	Others  []Published // of the same log; none is an ancestor of the root
+
+	owner   Branch
+	writers []ID // of the heads, sorted, except for the root and its ancestors
+}
+
+// Sweeper deletes the objects that nothing needs. It is not safe for concurrent use.
+type Sweeper struct {
+	client  *Client
+	grace   time.Duration
+	extents map[Ref]extent // of the unused objects that the last sweep has spared
+}
+
+// NewSweeper returns a sweeper with a time of grace.
+func (c *Client) NewSweeper(grace time.Duration) *Sweeper { return &Sweeper{client: c, grace: grace} }
+
 // Sweep deletes the objects of a log that nothing has needed for the time of grace. own is the last root that the
-// caller has published. These objects stay:
+// caller has published, and known the last commit whose record all nodes of the group have. These objects stay:
 //
 //   - all of other logs, and all with keys that this package does not use
-//   - those that own needs, or a fork: a published root that is no ancestor of own
-//   - those that their last ancestors from before that time have needed, for nodes with an outdated head
+//   - all of other branches, except that the owner deletes those of a branch without a head
+//   - those that own needs, or another published root
+//   - those that their ancestors within that time have shown, for nodes with an outdated head and for [Client.At]
 //   - those that were written since, or for a later commit than own, which may belong to a draft
+//   - those that were replaced after the known commit, and those that a lost page may list: see spared.go
 //
-// Only the clock of the bucket counts, so Sweep needs no state, and a wrong clock of a node deletes nothing. It
-// deletes nothing either if a page of own or of a fork cannot be read.
-func (c *Client) Sweep(ctx context.Context, own *Root, grace time.Duration) (Swept, error) {
-	s := sweep{Client: c, own: own, needed: map[Ref]bool{}}
-	if err := c.Probe(ctx, own); err != nil {
-		return s.Swept, err
+// Only the clock of the bucket counts, so a wrong clock of a node deletes nothing.
+func (w *Sweeper) Sweep(ctx context.Context, own *Root, known int64) (Swept, error) {
+	s := sweep{Client: w.client, own: own, needed: map[Ref]bool{}, isComplete: map[Ref]bool{}}
+	s.spared = spared{known: known, former: w.extents, extents: map[Ref]extent{}}
+	err := s.run(ctx, w.grace)
+	if err == nil {
+		w.extents = s.extents
 	}
-	if err := c.Publish(ctx, own); err != nil { // its new time is that of the bucket
-		return s.Swept, err
-	}
-	now, err := s.markHeads(ctx)
-	if err != nil {
-		return s.Swept, err
-	}
-	var old []key
-	err = c.list(ctx, "", func(l listed) {
-		if l.log != own.Log || l.folder == headFolder || !l.modified.Before(now.Add(-grace)) {
-			return
-		}
-		if l.Commit > own.Root.Commit && len(s.Forks) == 0 {
-			s.Outdated = max(s.Outdated, l.Commit)
-		}
-		if l.folder == rootFolder {
-			s.oldRoots = append(s.oldRoots, l.key)
-		} else if !s.needed[l.Ref] {
-			old = append(old, l.key)
-		}
-	})
-	if err != nil {
-		return s.Swept, err
-	}
-	return s.Swept, s.deleteUnneeded(ctx, old)
+	return s.Swept, err
 }
 
 // sweep is one call of Sweep.
 type sweep struct {
 	*Client
-	own      *Root
-	forks    []*Root
-	oldRoots []key // from before the time of grace
-	needed   map[Ref]bool
+	own        *Root
+	branches   branches // the published ones
+	needed     map[Ref]bool
+	isComplete map[Ref]bool // the pages whose objects are all needed
+	spared
 	Swept
 }
 
-// markHeads marks what the published roots need, and withdraws the ancestors of own. It returns the time of the
-// bucket, or the zero time if own was withdrawn in the meantime.
-func (s *sweep) markHeads(ctx context.Context) (now time.Time, _ error) {
-	heads, err := s.listHeads(ctx)
-	for _, l := range heads {
-		switch {
-		case err != nil || l.log != s.own.Log:
-		case l.ID == s.own.Writer && l.Commit >= s.own.Root.Commit: // a later one needs only later objects besides
-			now = l.modified
-		case s.own.descendsFrom(l.Ref):
-			err = s.delete(ctx, l.key)
-		default:
-			err = s.markFork(ctx, l.key)
-		}
+func (s *sweep) run(ctx context.Context, grace time.Duration) error {
+	own := s.own
+	if err := s.Probe(ctx, own); err != nil {
+		return err
 	}
-	if err != nil {
-		return now, err
+	// A bucket may refuse to replace an object, so each sweep asks for its time with a new one.
+	clock := own.key(clockFolder, Ref{ID: own.Branch.mark(NewID())})
+	if err := s.putMarker(ctx, clock); err != nil {
+		return err
 	}
-	return now, s.mark(ctx, s.own)
-}
-
-func (s *sweep) markFork(ctx context.Context, k key) error {
-	s.Forks = append(s.Forks, s.nameOf(k))
-	fork, err := s.getPublished(ctx, k)
+	if err := s.markHeads(ctx); err != nil {
+		return err
+	}
+	all, err := s.list(ctx, "", own.Log)
 	if err != nil {
 		return err
 	}
-	if s.forks = append(s.forks, fork); fork.descendsFrom(s.own.claim()) {
-		s.Outdated = s.own.Root.Commit
+	if s.Missing, err = s.lacksAmong(ctx, own, all); err != nil {
+		return err
 	}
-	return s.mark(ctx, fork)
+	s.LacksConfig = own.config != Ref{} && !slices.ContainsFunc(all, func(l listed) bool { return l.Ref == own.config })
+	i := slices.IndexFunc(all, func(l listed) bool { return l.key == clock })
+	if i < 0 {
+		return fmt.Errorf("%s was written, but the list of the bucket lacks it", s.nameOf(clock))
+	}
+	return s.deleteUnneeded(ctx, all, all[i].modified.Add(-grace))
 }
 
-// mark notes the objects that a root needs.
-func (s *sweep) mark(ctx context.Context, r *Root) error {
-	s.needed[r.Root], s.needed[r.config] = true, true
-	for i, ref := range r.pages {
-		if i < len(r.pages)-1 && s.needed[ref.Ref] {
-			continue
+// survey returns the heads of other writers and branches, and a standing without its Others. It also returns the heads
+// of own and its ancestors.
+func (c *Client) survey(ctx context.Context, own *Root) (s Standing, others, owned []listed, _ error) {
+	heads, err := c.listHeads(ctx, own.Log)
+	if err != nil {
+		return s, nil, nil, err
+	}
+	owners, err := c.listOwners(ctx)
+	s.owner = owners.of(own.Log)
+	s.IsOwner = s.owner == own.Branch
+	for _, l := range heads {
+		if l.ID == own.Writer || own.descendsFrom(l.Ref) { // a later root of its writer needs only later objects besides
+			owned = append(owned, l)
+		} else {
+			others, s.writers = append(others, l), append(s.writers, l.ID)
 		}
-		p, err := s.page(ctx, r, i)
-		if err != nil {
+	}
+	slices.Sort(s.writers)
+	s.writers = slices.Compact(s.writers)
+	return s, others, owned, err
+}
+
+// HasChanged reports whether heads have come or gone since a sweep, or the archive has another owner. It reads no
+// object.
+func (c *Client) HasChanged(ctx context.Context, own *Root, since *Standing) (bool, error) {
+	now, _, _, err := c.survey(ctx, own)
+	return err == nil && (now.owner != since.owner || !slices.Equal(now.writers, since.writers)), err
+}
+
+// markHeads marks what the published roots need, and withdraws the ancestors of own.
+func (s *sweep) markHeads(ctx context.Context) error {
+	own := s.own
+	standing, others, owned, err := s.survey(ctx, own)
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(owned, func(l listed) bool { return l.Commit >= own.Root.Commit }) {
+		if err := s.Publish(ctx, own); err != nil { // another master or an operator has withdrawn it
 			return err
 		}
-		s.needed[ref.Ref] = true
-		for _, o := range p.objects {
-			s.needed[o.Ref] = true
+	}
+	for _, l := range owned {
+		if l.Commit < own.Root.Commit {
+			_ = s.delete(ctx, l.key) // a head that stays only costs a line in a list
+		}
+	}
+	if standing.Others, err = s.readHeads(ctx, others, owners{own.Log: {ID: ID(standing.owner)}}); err != nil {
+		return err
+	}
+	s.Standing, s.branches = standing, branchesOf(standing.Others)
+	s.branches[own.Branch] = true
+	if err := s.mark(ctx, own, asOwn); err != nil {
+		return err
+	}
+	for _, other := range s.Others {
+		if err := s.markOther(ctx, other.Root); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// markPast marks the last old ancestor of a published root, and returns its commit, or 0. A root of another copy says
-// nothing about this one, whatever its commit is. If the published root is old itself, it needs no further object.
-func (s *sweep) markPast(ctx context.Context, published *Root) (last int64, _ error) {
-	if slices.ContainsFunc(s.oldRoots, func(k key) bool { return k.Ref == published.Root }) {
-		return math.MaxInt64, nil
+func (s *sweep) markOther(ctx context.Context, other *Root) error {
+	if other.descendsFrom(s.own.claim()) {
+		s.Outdated = s.own.Root.Commit
 	}
-	for _, k := range s.oldRoots {
-		if k.Commit < last || k.Commit >= published.Root.Commit {
+	return s.mark(ctx, other, asPublished)
+}
+
+// role is the reason for which the objects of a root stay.
+type role uint8
+
+const (
+	asOwn       role = iota
+	asPublished      // by another master
+	asPast           // it needs only the objects whose messages it shows
+)
+
+// mark notes the objects that a root needs.
+func (s *sweep) mark(ctx context.Context, r *Root, as role) error {
+	s.needed[r.Root], s.needed[r.config] = true, true
+	for i, ref := range r.pages {
+		isOpen := i == len(r.pages)-1
+		if !isOpen && s.isComplete[ref.Ref] {
 			continue
 		}
-		r, err := getDescription[Root](ctx, s.Client, k, 0, toEnd)
+		s.needed[ref.Ref], s.isComplete[ref.Ref] = true, as != asPast
+		p, err := s.page(ctx, r, i)
+		if isCorrupt(err) {
+			s.unlisted = append(s.unlisted, extent{r.pageBegin(i), ref.to})
+			continue
+		} else if err != nil {
+			return err
+		}
+		shown, _ := r.count(p)
+		for j, o := range p.objects {
+			if shown[j] > 0 || as != asPast {
+				s.needed[o.Ref] = true
+			}
+			if shown[j] > 0 && as == asOwn {
+				s.shown = append(s.shown, o)
+			}
+		}
+	}
+	return nil
+}
+
+// markPast marks the last old ancestor of a root of this branch, and returns its commit, or 0. A root of another master
+// says nothing about this one, whatever its commit is. If the published root is old itself, it needs no further object.
+// old has the roots from before the time of grace, the latest first.
+func (s *sweep) markPast(ctx context.Context, published *Root, old []listed) (last int64, _ error) {
+	if slices.ContainsFunc(old, func(l listed) bool { return l.Ref == published.Root }) {
+		return math.MaxInt64, nil
+	}
+	for _, l := range old {
+		if l.Commit < last || l.Commit >= published.Root.Commit || s.branches.writerOf(l.key) != s.own.Branch {
+			continue
+		}
+		r, err := getDescription[Root](ctx, s.Client, l.key, 0, toEnd)
 		if err == nil && published.descendsFrom(r.claim()) {
-			last, err = k.Commit, s.mark(ctx, r)
+			last, err = l.Commit, s.mark(ctx, r, asPast)
 		}
 		if err != nil && !isCorrupt(err) {
 			return 0, err
@@ -141,25 +235,109 @@ func (s *sweep) markPast(ctx context.Context, published *Root) (last int64, _ er
 	return last, nil
 }
 
-// deleteUnneeded deletes the old roots and some other old objects, unless they were needed within the time of grace.
-// Roots go first, so that a reader which still finds its root can trust that a missing object is lost.
-func (s *sweep) deleteUnneeded(ctx context.Context, others []key) error {
-	slices.SortFunc(s.oldRoots, func(a, b key) int { return cmp.Compare(b.Commit, a.Commit) })
-	last := s.own.Root.Commit // the objects for a later root can be older than that root
-	for _, published := range append(s.forks, s.own) {
-		commit, err := s.markPast(ctx, published)
-		if err != nil {
-			return err
-		}
-		last = min(last, commit)
+// markInherited marks the earliest root of another branch. Its later roots have inherited no further object, and that
+// branch may have another time of grace. roots has those in the bucket, the earliest first.
+func (s *sweep) markInherited(ctx context.Context, other Published, roots []listed) error {
+	if other.Root.Branch == 0 { // it has inherited nothing
+		return nil
 	}
-	for _, k := range append(s.oldRoots, others...) {
-		if s.needed[k.Ref] || k.Commit > last {
-			continue
+	isForeign := func(l listed) bool { return s.branches.writerOf(l.key) != other.Root.Branch }
+	first, _, err := s.firstState(ctx, other, slices.DeleteFunc(slices.Clone(roots), isForeign), anyState)
+	if first == nil {
+		return err
+	}
+	return s.mark(ctx, first, asPast)
+}
+
+// markRecent marks what the published roots have needed since a time. It returns the commit above which all objects
+// stay, because the objects for a later root can be older than that root.
+func (s *sweep) markRecent(ctx context.Context, all []listed, since time.Time) (last int64, err error) {
+	roots := slices.DeleteFunc(slices.Clone(all), func(l listed) bool { return l.folder != rootFolder })
+	slices.SortFunc(roots, byCommit)
+	old := slices.DeleteFunc(slices.Clone(roots), func(l listed) bool { return !l.modified.Before(since) })
+	slices.Reverse(old)
+	last = s.own.Root.Commit
+	for _, p := range append([]Published{{Root: s.own}}, s.Others...) {
+		commit := last
+		if p.Root.Branch == s.own.Branch {
+			commit, err = s.markPast(ctx, p.Root, old)
+		} else {
+			err = s.markInherited(ctx, p, roots)
 		}
-		if err := s.delete(ctx, k); err != nil {
+		if last = min(last, commit); err != nil {
+			return 0, err
+		}
+	}
+	return last, nil
+}
+
+// mayDelete reports whether an object is the business of this branch.
+func (s *sweep) mayDelete(k key) bool {
+	writer := s.branches.writerOf(k)
+	isAbandoned := writer == 0 && !s.branches[0]
+	return k.folder != headFolder && k.folder != ownerFolder && (writer == s.own.Branch || isAbandoned && s.IsOwner)
+}
+
+// errNewHead ends a sweep that has not marked the objects of a head.
+var errNewHead = errors.New("another head was published during the sweep, which is repeated")
+
+// deleteUnneeded deletes those of some objects that were not needed since a time.
+//
+// Roots go first, so that a reader which still finds its root can trust that a missing object is lost. The heads are
+// listed again after that, because another store may just have begun with one of those roots.
+func (s *sweep) deleteUnneeded(ctx context.Context, all []listed, since time.Time) error {
+	last, err := s.markRecent(ctx, all, since)
+	if err != nil {
+		return err
+	}
+	hasRival := slices.ContainsFunc(s.Others, func(p Published) bool { return p.Root.Branch == s.own.Branch })
+	var unneeded []listed
+	for _, l := range all {
+		switch {
+		case !s.mayDelete(l.key) || !l.modified.Before(since) || s.needed[l.Ref]:
+		case l.Commit > s.own.Root.Commit && !hasRival: // two masters would outdo each other for ever
+			s.Outdated = max(s.Outdated, l.Commit)
+		case l.Commit > last:
+		case l.folder != rootFolder:
+			unneeded = append(unneeded, l)
+		default:
+			if isGone, err := s.deleteOne(ctx, l.key); err != nil {
+				return err
+			} else if !isGone { // like a node that lacks the later records, it needs the objects that were replaced
+				s.known = min(s.known, l.Commit)
+			}
+		}
+	}
+	if slices.ContainsFunc(unneeded, func(l listed) bool { return l.folder != clockFolder }) {
+		if hasChanged, err := s.HasChanged(ctx, s.own, &s.Standing); hasChanged || err != nil {
+			return cmp.Or(err, errNewHead)
+		}
+	}
+	return s.deleteUnspared(ctx, unneeded, last)
+}
+
+func (s *sweep) deleteUnspared(ctx context.Context, unneeded []listed, last int64) error {
+	for _, l := range unneeded {
+		isSpared, err := s.spares(ctx, l, last)
+		if err == nil && !isSpared {
+			_, err = s.deleteOne(ctx, l.key)
+		}
+		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// deleteOne deletes an object. A bucket that works can still refuse that, as under a legal hold, which is no error.
+func (s *sweep) deleteOne(ctx context.Context, k key) (isGone bool, _ error) {
+	refusal := s.delete(ctx, k)
+	if refusal == nil {
+		return true, nil
+	}
+	if err := s.Probe(ctx, s.own); err != nil {
+		return false, err
+	}
+	s.Undeleted, s.Refusal = s.Undeleted+1, cmp.Or(s.Refusal, fmt.Errorf("%s: %w", k, refusal))
+	return false, nil
 }

@@ -3,7 +3,8 @@
 // The state that nodes must agree on is one head, which names the catalogue in the bucket: see head.go. The master
 // uploads the confirmed log, applies trims, deletions and ages to the catalogue, and appends each new head to
 // work.ArchiveQueue. For readers at any node, the archive is one more source of older messages: see source.go.
-// upload.go decides what is uploaded when, and tidy.go which messages leave the catalogue.
+// upload.go decides what is uploaded when, tidy.go and expiry.go which messages leave the catalogue, and sweep.go when
+// objects are deleted. copy.go notices that the store is a copy of another one, and alert.go that the bucket has failed.
 //
 // Invariant: a node deletes a segment only under a head whose catalogue has the messages, trims and deletions in that
 // segment. If the user prefers a loss, the node keeps those trims and deletions until a catalogue has them.
@@ -79,6 +80,8 @@ type Host interface {
 	HasReplicas() bool
 	// Term returns a number that grows with each change of the role.
 	Term() int64
+	// Inherited returns the physical offset at which the log ended when the store became the master.
+	Inherited() int64
 	// Leads reports whether the store is a master within its own epoch. It may lack slaves.
 	Leads() bool
 	// Append appends a record in a term, and returns its end once it is on disk. It waits only for slaves that keep up.
@@ -111,25 +114,29 @@ type Archiver struct {
 	options Options
 	client  *archived.Client // nil without a bucket
 	reader  statelog.Reader
-	applied *archived.Head // the last record so far, or nil; guarded by the reader
+	// applied is the last record so far, or nil, and appliedEnd the physical offset after it. The reader guards both.
+	applied    *archived.Head
+	appliedEnd int64
 
 	saving sync.Mutex // held while the file changes
+	place  place      // guarded by saving
 	mu     sync.Mutex
-	heads  heads               // guarded by mu
-	faults [activities]failure // guarded by mu
-	oldest waiting             // guarded by mu
+	heads  heads                        // guarded by mu
+	faults [activities]archived.Trouble // guarded by mu
+	oldest waiting                      // guarded by mu
 
 	loaded, written atomic.Pointer[archived.Root] // the last one for readers, and that of this master
 	// changed announces a change of loaded, faults or flushed.
-	changed          wake.Point
-	toWatch, toWrite chan struct{}
-	flushes, flushed atomic.Int64 // count the calls of Flush, and those that are done
+	changed                   wake.Point
+	toWatch, toWrite, toSweep chan struct{}
+	flushes, flushed          atomic.Int64 // count the calls of Flush, and those that are done
 }
 
 // New returns an archiver that has read nothing yet.
 func New(o Options) *Archiver {
 	o.MaxDelay, o.Grace = cmp.Or(o.MaxDelay, defaultMaxDelay), cmp.Or(o.Grace, defaultGrace)
-	a := &Archiver{options: o, toWatch: make(chan struct{}, 1), toWrite: make(chan struct{}, 1)}
+	a := &Archiver{options: o}
+	a.toWatch, a.toWrite, a.toSweep = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
 	if o.Bucket != nil {
 		a.client = archived.NewClient(o.Bucket, o.Budget)
 	}
@@ -140,26 +147,38 @@ func New(o Options) *Archiver {
 // checkTime limits how long a bucket that does not answer delays Open.
 const checkTime = 5 * time.Second
 
-// Open reads the head of a recovered log. If it has none yet, Open returns the errors of a bucket that waiting would
-// not cure. mayCopy is set if the store may still get its log, and so its archive, from another node.
-func (a *Archiver) Open(ctx context.Context, mayCopy bool) error {
+// Open reads the head of a recovered log, which ends at a physical offset. If it has none yet, Open returns the errors
+// of a bucket that waiting would not cure. mayCopy is set if the store may still get its log, and so its archive, from
+// another node.
+func (a *Archiver) Open(ctx context.Context, end int64, mayCopy bool) error {
 	if err := a.loadKept(); err != nil {
 		return err
 	}
 	if err := a.reader.CatchUp(ctx); errors.Is(err, layout.ErrUnsupported) {
 		return err
 	} else if err != nil { // the file serves the readers, and no segment goes until the records can be read
+		a.noticeCopy(end, true)
 		return ctx.Err()
 	}
-	if a.client == nil || a.Head().Exists() {
-		return nil
+	exists := a.Head().Exists()
+	if !exists && (a.client != nil || !a.options.ReadOnly) {
+		hidden, err := a.lastHidden(ctx)
+		if err != nil && a.client != nil {
+			return err
+		}
+		exists = hidden != nil
 	}
-	hidden, err := a.lastHidden(ctx)
-	if err != nil || hidden != nil {
-		return err
+	if a.noticeCopy(end, exists); a.client == nil {
+		return nil
 	}
 	inTime, cancel := context.WithTimeout(ctx, checkTime)
 	defer cancel()
+	if exists {
+		if origin := a.pendingOrigin(); origin.Branch != 0 && !mayCopy && !a.options.ReadOnly {
+			_, _ = a.checkAhead(inTime, a.Head(), 0, origin.End) // before the first append; the master repeats it
+		}
+		return nil
+	}
 	switch err := a.client.CheckOwner(inTime, 0); {
 	case errors.Is(err, archive.ErrDenied), errors.Is(err, archive.ErrNoBucket),
 		errors.Is(err, archive.ErrOtherLog) && !mayCopy:

@@ -24,7 +24,9 @@ func (a *Archiver) SealFormat() {
 	defer a.saving.Unlock()
 	var err error
 	exists := a.Head().Exists()
-	if !exists { // else the file would count again once an earlier release has deleted the last record
+	if exists {
+		_ = a.savePlaceLocked() // the next Open tries again
+	} else { // else the file would count again once an earlier release has deleted the last record
 		err = a.save(kept{})
 	}
 	if err == nil {

@@ -7,9 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"iter"
 
 	"github.com/warmlog/warmlog/internal/files/archived"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/record"
 	"github.com/warmlog/warmlog/internal/store/statelog"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
@@ -27,6 +29,10 @@ type heads struct {
 	offered   archived.Head
 	offeredIn int64
 	removals  map[archived.Name]archived.Removal // those of kept; immutable
+	// recordEnd is the physical offset after the last confirmed record.
+	recordEnd int64
+	// origin is the branch in which this log continues, or zero for that of its head.
+	origin archived.Origin
 }
 
 // kept is the value in the file: see [layout.Sealed].
@@ -35,6 +41,10 @@ type kept struct {
 	Head archived.Head `json:"head"`
 	// Removals are from segments that were deleted before their upload.
 	Removals []keptRemoval `json:"removals,omitempty"`
+
+	// Release 0.6 drops these: see copy.go.
+	Files  string          `json:"files,omitempty"`
+	Origin archived.Origin `json:"origin,omitzero"`
 }
 
 type keptRemoval struct {
@@ -106,14 +116,16 @@ func (s state) Restore(ctx context.Context) (from int64) {
 // Apply takes the head of a record.
 func (s state) Apply(v *message.View) error {
 	head, err := decode(v)
-	s.applied = cmp.Or(head, s.applied)
+	if head != nil {
+		s.applied, s.appliedEnd = head, record.End(v)
+	}
 	return err
 }
 
 // Settle shows the last head.
 func (s state) Settle(context.Context, int64) {
 	s.mu.Lock()
-	s.heads.recorded = s.applied
+	s.heads.recorded, s.heads.recordEnd = s.applied, s.appliedEnd
 	s.mu.Unlock()
 	s.checkBucket()
 }
@@ -140,6 +152,42 @@ func (a *Archiver) lastHidden(ctx context.Context) (last *archived.Head, err err
 	return last, nil
 }
 
+// recorded yields the heads in the confirmed records that reach the beginning of the log, the earliest first.
+func (a *Archiver) recorded(ctx context.Context) iter.Seq[archived.Head] {
+	return func(yield func(archived.Head) bool) {
+		for v, err := range a.options.States.Confirmed(ctx, work.ArchiveQueue, 0) {
+			if err != nil {
+				continue
+			}
+			if head, err := decode(v); err == nil && head.End >= a.options.Log.Min() && !yield(*head) {
+				return
+			}
+		}
+	}
+}
+
+// loadRoot returns the root of a head. If the bucket lacks the last uploads, it returns an earlier one, provided that
+// the log still has all messages after that.
+func (a *Archiver) loadRoot(ctx context.Context, h archived.Head) (*archived.Root, error) {
+	r, err := a.client.Load(ctx, h)
+	if errors.Is(err, archived.ErrNoRoot) {
+		if earlier, failure := a.client.LoadEarlier(ctx, h, a.recorded(ctx)); earlier != nil || failure != nil {
+			return earlier, failure
+		}
+	}
+	return r, err
+}
+
+// LastRecord returns the commit of the last confirmed record, and the physical offset after it.
+func (a *Archiver) LastRecord() (commit, end int64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.heads.recorded == nil {
+		return 0, 0
+	}
+	return a.heads.recorded.Root.Commit, a.heads.recordEnd
+}
+
 // errFile is the corruption of the file.
 var errFile = message.NewKind("bad-archive-head", "the head of the archive cannot be read")
 
@@ -152,6 +200,8 @@ func (a *Archiver) loadKept() error {
 	switch err := a.file().Read(&k); {
 	case err == nil:
 		a.setKept(k)
+		a.setOrigin(k.Origin)
+		a.place.saved = k.Files
 	case errors.Is(err, message.ErrCorrupt):
 		a.options.Logger.Warn("only the records in the log tell of the archive", "error", err)
 	case !errors.Is(err, fs.ErrNotExist):
@@ -167,7 +217,7 @@ func (a *Archiver) setKept(k kept) {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.heads.kept, a.heads.removals = kept{Head: k.Head}, removals
+	a.heads.kept, a.heads.removals = k, removals
 }
 
 // save replaces the file, unless neither it nor the new value has an archive. The caller holds saving.
@@ -178,6 +228,12 @@ func (a *Archiver) save(k kept) error {
 	if !isNeeded {
 		return nil
 	}
+	return a.write(k)
+}
+
+// write replaces the file, with the present place and origin. The caller holds saving.
+func (a *Archiver) write(k kept) error {
+	k.Files, k.Origin = a.place.present, a.Origin()
 	if err := a.options.State.SetArchived(true); err != nil {
 		return err
 	}
@@ -185,6 +241,7 @@ func (a *Archiver) save(k kept) error {
 		return fmt.Errorf("save the head of the archive: %w", err)
 	}
 	a.setKept(k)
+	a.place.saved = k.Files
 	return nil
 }
 

@@ -18,6 +18,9 @@ func (a *Archiver) Coverage(ctx context.Context) retention.Coverage {
 	c := retention.Coverage{IsUsed: a.IsUsed() || err != nil, MaxAge: o.MaxAge, MayLose: o.DeleteUnarchived}
 	if head := a.Offer(); err == nil {
 		c.Start, c.End = head.Start, head.End
+		if r := a.loaded.Load(); r != nil && r.IsOf(head) { // the bucket may lack the last uploads
+			c.End = r.End
+		}
 		// Without a bucket the store cannot serve archived messages, so it keeps those that it still has.
 		c.Frees = o.Bucket != nil && (o.FreeSegments || head.Log.FreesSegments())
 	}

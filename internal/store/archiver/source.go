@@ -22,7 +22,7 @@ import (
 // usable returns the loaded root if it has all that the archive has below the log, or else nil.
 func (a *Archiver) usable() *archived.Root {
 	r, logMin, head := a.loaded.Load(), a.options.Log.Min(), a.Head()
-	if r == nil || r.Head != head && (r.Writer != head.Writer || r.End < logMin) {
+	if r == nil || !r.IsOf(head) && (r.Writer != head.Writer || r.End < logMin) {
 		return nil
 	}
 	return r
@@ -54,7 +54,7 @@ func (a *Archiver) Describe(ctx context.Context, name archived.Name) (o sources.
 }
 
 // Failure returns why readers cannot use the bucket, or nil.
-func (a *Archiver) Failure() error { return a.failureOf(reading).err }
+func (a *Archiver) Failure() error { return a.failureOf(reading).Err }
 
 // read calls f with a usable root, for which it waits, and notes a failure of the bucket.
 func (a *Archiver) read(ctx context.Context, f func(*archived.Root) error) (err error) {
@@ -78,8 +78,12 @@ func (a *Archiver) read(ctx context.Context, f func(*archived.Root) error) (err 
 	if err = f(r); err == nil || ctx.Err() != nil {
 		return err
 	}
+	if errors.Is(err, message.ErrCorrupt) {
+		// The readers of a lost page wait, and must not take it for a corrupt message. The others are not concerned.
+		return errors.New(err.Error())
+	}
 	a.note(reading, err)
-	return errors.New(err.Error()) // readers wait for a corrupt catalogue, and must not take it for a corrupt message
+	return err
 }
 
 // readQueue is read with the bounds that a queue has in the archive.

@@ -3,10 +3,10 @@ package archiver
 import (
 	"context"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/warmlog/warmlog/internal/files/archived"
-	"github.com/warmlog/warmlog/internal/store/retention"
 )
 
 // tidy applies the removals and the ages to a draft, and takes the removed messages out of its objects.
@@ -14,7 +14,11 @@ func (w *writer) tidy(ctx context.Context, d *archived.Draft) error {
 	if err := w.applyRemovals(ctx, d); err != nil {
 		return err
 	}
-	ages, losses, err := w.expire(ctx, d)
+	e := expiry{before: maps.Clone(d.Queues), points: map[time.Duration]int64{}}
+	isUndone, err := d.Revive(ctx, w.age())
+	if err == nil {
+		err = w.expire(ctx, d, &e)
+	}
 	if err != nil {
 		return fmt.Errorf("expire archived messages: %w", err)
 	}
@@ -25,14 +29,26 @@ func (w *writer) tidy(ctx context.Context, d *archived.Draft) error {
 	if hasMore {
 		w.tidyAt = time.Time{}
 	}
-	if len(losses) > 0 {
-		w.onRecord, err = w.Retention.AnnounceExpiry(ctx, ages, losses)
+	report, err := w.announce(ctx, d, &e)
+	if err != nil {
+		return err
 	}
-	return err
+	returned, skips := countReturned(e.before, d.Queues), d.TakeSkips()
+	w.onRecord = func(ctx context.Context) {
+		w.hasExpired = w.hasExpired || e.isApplied
+		if report(ctx); isUndone {
+			w.reportReturn(ctx, returned, skips)
+		}
+	}
+	if !d.IsChanged { // no record follows
+		w.onRecord(ctx)
+	}
+	return nil
 }
 
 // applyRemovals applies the confirmed trims and deletions to a draft.
 func (w *writer) applyRemovals(ctx context.Context, d *archived.Draft) error {
+	all := map[archived.Name]archived.Removal{}
 	for name := range d.Queues {
 		m, err := w.removalOf(ctx, name)
 		if err != nil {
@@ -41,9 +57,12 @@ func (w *writer) applyRemovals(ctx context.Context, d *archived.Draft) error {
 		if _, isExact := d.Shown(name, m); !isExact {
 			m = w.withFirst(ctx, name, m)
 		}
-		if err := d.Remove(ctx, name, m); err != nil {
-			return fmt.Errorf("remove archived messages of %s/%d: %w", name.Topic, name.ID, err)
+		if m != (archived.Removal{}) {
+			all[name] = m
 		}
+	}
+	if err := d.Remove(ctx, all); err != nil {
+		return fmt.Errorf("remove archived messages: %w", err)
 	}
 	return nil
 }
@@ -56,33 +75,4 @@ func (w *writer) withFirst(ctx context.Context, name archived.Name, m archived.R
 		}
 	}
 	return m
-}
-
-// expire removes the messages from a draft that exceed their age, and have left this log.
-func (w *writer) expire(
-	ctx context.Context, d *archived.Draft,
-) (ages retention.ArchiveAges, losses []retention.Loss, _ error) {
-	ages, apply := w.Retention.ArchiveAges(ctx)
-	if !apply {
-		return ages, nil, nil
-	}
-	points := map[time.Duration]int64{0: 0}
-	for name, before := range d.Queues {
-		age := ages.Of(name.Topic)
-		if _, isKnown := points[age]; !isKnown {
-			point, err := d.OlderThan(ctx, ages.Now-age.Milliseconds(), w.options.Log.Min())
-			if err != nil {
-				return ages, nil, err
-			}
-			points[age] = point
-		}
-		if err := d.Remove(ctx, name, archived.Removal{Trimmed: points[age]}); err != nil {
-			return ages, nil, err
-		}
-		if first := d.Queues[name].First; first > before.First {
-			losses = append(losses, retention.Loss{Queue: name, From: before.First, To: first, Point: points[age]})
-		}
-	}
-	d.Start = max(d.Start, points[w.options.MaxAge]) // the age of a topic holds for all sources
-	return ages, losses, nil
 }

@@ -68,7 +68,7 @@ func (w *writer) upload(ctx context.Context, d *archived.Draft) error {
 			return err
 		}
 	}
-	if d.Writer == 0 { // no sweep would find the objects of a log whose first record is lost
+	if d.Writer == 0 { // no sweep would find the objects of a log or a branch whose first record is lost
 		return nil
 	}
 	for n := 0; w.isDue(d.End) && (n < draftObjects || d.End%d.SegmentSize != 0); n++ {
@@ -100,6 +100,11 @@ func (w *writer) resume(ctx context.Context, d *archived.Draft) error {
 		o.Health.Update(health.ArchiveIncomplete, "", fmt.Errorf(format, d.End, logMin))
 		d.Skip(logMin)
 	}
+	return w.number(ctx, d)
+}
+
+// number gives a draft the offsets that the queues have at its end.
+func (w *writer) number(ctx context.Context, d *archived.Draft) error {
 	for q := range w.queues {
 		next, err := numberAt(ctx, q, d.End)
 		if err != nil {
@@ -110,6 +115,50 @@ func (w *writer) resume(ctx context.Context, d *archived.Draft) error {
 		}
 	}
 	return w.checkPresent(d.End)
+}
+
+// mend uploads the lacks of a sweep again, as far as the log still has them.
+func (w *writer) mend(ctx context.Context, swept *archived.Swept) error {
+	for len(swept.Missing) > 0 || swept.LacksConfig {
+		part := swept.Missing[:min(len(swept.Missing), draftObjects)]
+		err := w.change(ctx, func(ctx context.Context, d *archived.Draft) (err error) {
+			if swept.LacksConfig {
+				d.ForgetConfig()
+			}
+			for i := 0; i < len(part) && err == nil; i++ {
+				err = w.mendOne(ctx, d, part[i])
+			}
+			return err
+		})
+		if err != nil {
+			return fmt.Errorf("upload missing objects again: %w", err)
+		}
+		swept.Missing, swept.LacksConfig = swept.Missing[len(part):], false
+	}
+	w.swept.CompareAndSwap(swept, nil)
+	return nil
+}
+
+func (w *writer) mendOne(ctx context.Context, d *archived.Draft, l archived.Lack) error {
+	if l.From < w.options.Log.Min() {
+		return nil
+	}
+	patch, err := d.Patch(ctx, l)
+	if patch == nil {
+		return err
+	}
+	defer patch.Close()
+	err = w.number(ctx, patch)
+	for err == nil && patch.End < l.To {
+		if err = w.collect(ctx, patch, min(w.reach(patch.End), l.To)); err == nil {
+			err = patch.Add(ctx, &w.builder)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	w.options.Logger.Warn("the bucket lacks an object, which is uploaded again from the log", "key", l.Key)
+	return d.Mend(ctx, l, patch)
 }
 
 // queues yields those that are archived. Waiting work stays in the log.

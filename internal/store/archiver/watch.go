@@ -15,64 +15,6 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-// activity is a use of the bucket that can fail on its own.
-type activity uint8
-
-const (
-	writing activity = iota
-	reading
-	tidying
-	sweeping
-	activities // their number
-)
-
-// failure is the last result of an activity.
-type failure struct {
-	err error
-	at  time.Time
-}
-
-func (a *Archiver) failureOf(act activity) failure {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.faults[act]
-}
-
-func (a *Archiver) firstFailure() (err error) {
-	for act := range activities {
-		err = cmp.Or(err, a.failureOf(act).err)
-	}
-	return err
-}
-
-// note records the result of an activity, and updates the condition.
-func (a *Archiver) note(act activity, err error) {
-	a.mu.Lock()
-	isChanged := err != nil || a.faults[act].err != nil
-	a.faults[act] = failure{err, time.Now()}
-	a.mu.Unlock()
-	for isChanged { // until no concurrent call has outdated the update
-		cause := a.firstFailure()
-		a.options.Health.Update(health.ArchiveFailed, "", cause)
-		a.changed.Changed()
-		isChanged = (cause == nil) != (a.firstFailure() == nil)
-	}
-}
-
-var errNoBucket = errors.New("the log has an archive, but Options.Archive has no bucket, so segments stay and " +
-	"readers of archived messages wait; set it, or end the archive with Options.Archive.Abandon at the master")
-
-// checkBucket reports a log whose archive a writable store cannot reach.
-func (a *Archiver) checkBucket() {
-	switch {
-	case a.client != nil || a.options.ReadOnly:
-	case a.Head().Exists():
-		a.note(reading, errNoBucket)
-	default:
-		a.note(reading, nil)
-	}
-}
-
 // quietTime is how long no reader must have failed before the bucket counts as readable again.
 const quietTime = time.Second
 
@@ -91,6 +33,7 @@ func (a *Archiver) WatchLoop(ctx context.Context, wakeRetention func()) {
 				a.note(reading, err)
 				wake.Pause(ctx, quietTime)
 			}
+			a.checkPages(ctx)
 		}
 	})
 	o := &a.options
@@ -102,6 +45,10 @@ func (a *Archiver) WatchLoop(ctx context.Context, wakeRetention func()) {
 		}
 		a.findOldest(ctx, max(end, o.Log.Min()))
 		a.client.ForgetIdle()
+		a.alert()
+		if a.Head().Exists() {
+			_ = a.savePlace() // a full disk has its own condition
+		}
 	}
 }
 
@@ -111,15 +58,15 @@ func (a *Archiver) load(ctx context.Context) (err error) {
 	switch written := a.written.Load(); {
 	case !head.Exists():
 		r = nil
-	case r != nil && r.Head == head && !errors.Is(failed.err, archived.ErrNoRoot):
-		if failed.err == nil || time.Since(failed.at) < quietTime {
+	case r != nil && r.IsOf(head) && !errors.Is(failed.Err, archived.ErrNoRoot):
+		if failed.Err == nil || time.Since(failed.Last) < quietTime {
 			return nil
 		}
 		err = a.client.Probe(ctx, r)
-	case written != nil && written.Head == head && failed.err == nil:
+	case written != nil && written.IsOf(head) && failed.Err == nil:
 		r = written
 	default:
-		r, err = a.client.Load(ctx, head)
+		r, err = a.loadRoot(ctx, head)
 	}
 	if err == nil {
 		a.loaded.Store(r)
@@ -184,6 +131,7 @@ type Stats struct {
 	Lag                                                        time.Duration
 	Objects, Bytes, LostBytes                                  int64
 	Requests, Failures, UploadedBytes, DownloadedBytes, Memory int64
+	Branch                                                     string
 }
 
 // Stats returns the current figures, or nil unless [Archiver.IsUsed].
@@ -195,6 +143,7 @@ func (a *Archiver) Stats() *Stats {
 	s := &Stats{End: h.End, Lag: a.lag(h.End), Objects: h.Objects, Bytes: h.Bytes, LostBytes: h.Lost}
 	a.mu.Lock()
 	oldest := a.oldest.physical
+	s.Branch = cmp.Or(a.heads.origin.Branch, h.Branch).String()
 	a.mu.Unlock()
 	s.LagBytes = max(log.Max()-max(h.End, oldest, log.Min()), 0)
 	if h.Exists() && a.options.Host.IsMaster() {

@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -29,14 +28,8 @@ type Parts struct {
 	Repairer  *repair.Repairer
 }
 
-const (
-	// maxPause limits the time between two attempts, which doubles after each failure.
-	maxPause = 5 * time.Second
-	// Removals and ages are applied after tidyChecks intervals of retention. Each change costs a root.
-	tidyChecks = 6
-	// sweepsPerGrace is how often a master sweeps, and so looks for other writers, within Settings.Grace.
-	sweepsPerGrace = 4
-)
+// Removals and ages are applied after tidyChecks intervals of retention. Each change costs a root.
+const tidyChecks = 6
 
 // writer changes the archive during one term of a master. It builds on its own last record without waiting for slaves,
 // because a log that gets one of its records gets the earlier ones, too.
@@ -56,10 +49,14 @@ type writer struct {
 
 	published atomic.Pointer[archived.Root]
 	outdated  atomic.Int64 // see archived.Swept
+	began     atomic.Pointer[beginning]
+	swept     atomic.Pointer[archived.Swept] // the result of the last sweep, until its lacks are mended
 
 	flush      struct{ count, end int64 } // the calls of Flush in work, and the log that they wait for
 	tidyAt     time.Time                  // zero: at once
-	configured time.Time                  // when the archive last had the present files
+	tidyPause  archived.Backoff
+	configured time.Time // when the archive last had the present files
+	hasExpired bool      // the ages were applied in this term
 	collector
 }
 
@@ -87,7 +84,11 @@ func (w *writer) run(ctx context.Context) {
 	for _, act := range [...]activity{writing, tidying, sweeping} {
 		w.note(act, nil)
 	}
-	w.options.Health.Update(health.ArchiveForked, "", nil)
+	for _, name := range [...]health.Name{
+		health.ArchiveForked, health.ArchiveAhead, health.ArchiveUnswept, health.ArchiveExpired,
+	} {
+		w.options.Health.Update(name, "", nil)
+	}
 	w.written.Store(nil)
 }
 
@@ -101,6 +102,7 @@ func (w *writer) noteOwn(ctx context.Context, act activity, err error) {
 }
 
 func (w *writer) stepLoop(ctx context.Context) {
+	var backoff archived.Backoff
 	for wait := time.Duration(0); pause(ctx, wait, w.toWrite); {
 		hasMore, err := w.step(ctx)
 		if errors.Is(err, archived.ErrNoRoot) && w.recordEnd == 0 { // a descendant may stand in
@@ -108,11 +110,11 @@ func (w *writer) stepLoop(ctx context.Context) {
 		}
 		switch w.noteOwn(ctx, writing, err); {
 		case err != nil:
-			wait = min(max(2*wait, pollInterval), maxPause)
+			wait = backoff.Next()
 		case hasMore:
-			wait = 0
+			wait, backoff = 0, archived.Backoff{}
 		default:
-			wait = pollInterval
+			wait, backoff = pollInterval, archived.Backoff{}
 		}
 	}
 }
@@ -146,20 +148,34 @@ func (w *writer) step(ctx context.Context) (hasMore bool, err error) {
 		}
 	}
 	w.releaseIdle()
-	if !time.Now().Before(w.tidyAt) {
-		w.tidyAt = time.Now().Add(tidyChecks * w.Retention.Limits().Interval)
-		err := w.change(ctx, w.tidy)
-		if w.noteOwn(ctx, tidying, err); err != nil { // it must not hold up the uploads
-			w.tidyAt = time.Now().Add(maxPause)
-		}
-	}
-	isTidy := !w.tidyAt.IsZero() && w.failureOf(tidying).err == nil && w.leads()
+	w.tidyIfDue(ctx)
+	isTidy := !w.tidyAt.IsZero() && w.failureOf(tidying).Err == nil && w.leads()
 	if w.flush.count > 0 && w.base.End >= w.flush.end && w.recordEnd == 0 && isTidy {
 		w.flushed.Store(w.flush.count)
 		w.changed.Changed()
 		w.flush.count, hasMore = 0, true
 	}
 	return hasMore || w.isDue(w.base.End) || w.tidyAt.IsZero(), ctx.Err()
+}
+
+// tidyIfDue mends the archive and applies the removals. A failure of that must not hold up the uploads.
+func (w *writer) tidyIfDue(ctx context.Context) {
+	swept := w.swept.Load()
+	isUrgent := swept != nil && w.failureOf(tidying).Err == nil
+	if !isUrgent && time.Now().Before(w.tidyAt) {
+		return
+	}
+	w.tidyAt = time.Now().Add(tidyChecks * w.Retention.Limits().Interval)
+	err := w.change(ctx, w.tidy)
+	if err == nil && swept != nil {
+		err = w.mend(ctx, swept)
+	}
+	if w.noteOwn(ctx, tidying, err); err != nil {
+		w.tidyAt = time.Now().Add(w.tidyPause.Next())
+		return
+	}
+	w.tidyPause = archived.Backoff{}
+	w.warnOfExpiry()
 }
 
 func (w *writer) doubtsClock(ctx context.Context) bool {
@@ -199,12 +215,26 @@ func (w *writer) begin(ctx context.Context) error {
 		w.setOffered(head, w.term)
 	default:
 		head = archived.Head{Log: archived.NewLogID(), Start: logMin, End: logMin}
+		w.setOrigin(archived.Origin{}) // a copy has no original in a new archive
 	}
-	base, err := w.client.Load(ctx, head)
-	if err == nil {
-		w.base, w.withdrawn = base, head
+	base, err := w.loadRoot(ctx, head)
+	if err != nil {
+		return err
 	}
-	return err
+	_ = w.savePlace() // WatchLoop tries again
+	w.base, w.withdrawn = base, head
+	b := beginning{head: head, writer: w.id, end: o.Host.Inherited()}
+	if origin, isNew := w.newBranch(); isNew {
+		w.withdrawn, b.end = archived.Head{}, origin.End
+	}
+	w.began.Store(&b)
+	return nil
+}
+
+// newBranch returns the branch that the next root begins, if the store is a copy that has none yet.
+func (w *writer) newBranch() (_ archived.Origin, ok bool) {
+	origin := w.Origin()
+	return origin, origin.Branch != 0 && origin.Branch != w.base.Origin.Branch
 }
 
 // change edits a draft of the catalogue, and commits it if it has changed.
@@ -215,6 +245,9 @@ func (w *writer) change(ctx context.Context, edit func(context.Context, *archive
 	}
 	d := w.client.NewDraft(w.base, o.Clock().UnixMilli(), w.outdated.Load())
 	defer d.Close()
+	if origin, isNew := w.newBranch(); isNew {
+		d.BranchOff(origin)
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // first, so that the uploads of a failed draft end
 	d.SegmentSize, w.onRecord = o.Log.SegmentSize(), nil
@@ -287,36 +320,10 @@ func (w *writer) finish(ctx context.Context) error {
 	if err := w.client.Publish(ctx, w.base); err != nil {
 		return err
 	}
-	_ = w.client.Withdraw(ctx, w.withdrawn) // the next sweep tries again, and reports a failure
+	_ = w.client.Withdraw(ctx, w.withdrawn) // the next sweep tries again
 	w.recordEnd, w.withdrawn = 0, w.base.Head
 	w.published.Store(w.base)
 	return nil
-}
-
-// sweepLoop deletes the objects that are no longer needed, until ctx ends.
-func (w *writer) sweepLoop(ctx context.Context) {
-	o := &w.options
-	interval, retry := max(o.Grace/sweepsPerGrace, pollInterval), pollInterval
-	for wait := pollInterval; wake.Pause(ctx, wait); {
-		own := w.published.Load()
-		if own == nil || !w.leads() {
-			continue
-		}
-		swept, err := w.client.Sweep(ctx, own, o.Grace)
-		w.outdated.Store(swept.Outdated)
-		if wait, retry = interval, min(2*retry, interval); err != nil {
-			wait, err = retry, fmt.Errorf("delete unused objects: %w", err)
-		} else {
-			retry = pollInterval
-		}
-		if w.noteOwn(ctx, sweeping, err); len(swept.Forks) > 0 {
-			const format = "another copy of this log has published %s, whose objects stay; " +
-				"delete that object once that copy and its messages are no longer needed"
-			o.Health.Update(health.ArchiveForked, "", fmt.Errorf(format, strings.Join(swept.Forks, " and ")))
-		} else if err == nil {
-			o.Health.Update(health.ArchiveForked, "", nil)
-		}
-	}
 }
 
 // Flush waits until the published catalogue has the visible log with its removals. It returns early if check fails.
@@ -326,7 +333,7 @@ func (a *Archiver) Flush(ctx context.Context, check func() error) error {
 	isDone := func() bool { return a.flushed.Load() >= count }
 	for !isDone() {
 		if err := cmp.Or(check(), ctx.Err()); err != nil {
-			return errors.Join(err, a.firstFailure())
+			return errors.Join(err, a.firstFailure(0))
 		}
 		briefly, cancel := context.WithTimeout(ctx, pollInterval)
 		_ = a.changed.Wait(briefly, isDone)

@@ -37,6 +37,9 @@ const (
 	ArchiveFailed     Name = "archive-failed"
 	ArchiveIncomplete Name = "archive-incomplete"
 	ArchiveForked     Name = "archive-forked"
+	ArchiveAhead      Name = "archive-ahead"
+	ArchiveExpired    Name = "archive-expired"
+	ArchiveUnswept    Name = "archive-unswept"
 	KeptUnarchived    Name = "kept-unarchived"
 
 	CheckpointBlocked      Name = "checkpoint-blocked"
@@ -64,7 +67,7 @@ func (c Condition) Refuses() bool {
 func (c Condition) isWarning() bool {
 	switch c.Name {
 	case DiskWarning, DiskCleaning, IndexLagging, DeduplicationShortened, AgesUnknown, KeptUnarchived, ArchiveForked,
-		KeptQueue:
+		ArchiveExpired, ArchiveUnswept, KeptQueue:
 		return true
 	}
 	return false

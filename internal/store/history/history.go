@@ -35,6 +35,8 @@ type History struct {
 	CheckRole func() error
 	// Get is warmlog.Store.Get.
 	Get func(context.Context, *getmessage.Request, *getmessage.Batch) error
+	// Times must not be nil.
+	Times *Times
 
 	patience time.Duration // for each answer; 0: no limit
 }
@@ -64,25 +66,6 @@ func (h *History) isOutOfPatience(began time.Time, nodes []sources.Older) bool {
 // HasOlder reports whether this store fetches messages of a queue that have expired here. It does not wait.
 func (h *History) HasOlder(ctx context.Context, topic string, id int32) bool {
 	return h.Fetched.Offers(ctx, remote.Name{Topic: topic, QueueID: id}, remote.Expired)
-}
-
-// TimeOfOlder returns the store time of a message that only another node has, for the age of a lag. ok is false for any
-// other message, and if that node does not answer at once.
-func (h *History) TimeOfOlder(ctx context.Context, topic string, id int32, off int64) (stored int64, ok bool) {
-	q, exists := h.Queues.Find(topic, id)
-	if !exists {
-		return 0, false
-	}
-	if known, err := q.Beginning(ctx); err != nil || off >= known.Local || len(known.Older) == 0 || !known.CanAnswer() {
-		return 0, false
-	}
-	var b getmessage.Batch
-	defer b.Release()
-	if isAnswered, _ := h.readOnce(ctx, q, off, &b); !isAnswered || b.Status != getmessage.Found {
-		return 0, false
-	}
-	err := getmessage.Guard(func() { stored = b.Records()[0].StoreTimestamp() })
-	return stored, err == nil
 }
 
 // minRetry is the first pause after a pull without an answer. The pauses grow with the wait.
@@ -235,11 +218,6 @@ func (h *History) narrow(ctx context.Context, q view.Queue, s *timesearch.Search
 		s.Max = max(min(s.Max, high), s.Min)
 		return true, nil
 	})
-}
-
-// StoreTime returns the store time of the message at a queue offset. ok is false if it is removed or corrupt.
-func (h *History) StoreTime(ctx context.Context, q view.Queue, off int64) (stored int64, ok bool, err error) {
-	return h.keyAt(ctx, q, off, (*message.View).StoreTimestamp)
 }
 
 func (h *History) keyAt(

@@ -101,6 +101,12 @@ type ArchiveAges struct {
 	origin limitsOrigin
 }
 
+// IsOwn reports whether a topic has an age of its own, which replaces that of the archive.
+func (a ArchiveAges) IsOwn(topic string) bool {
+	_, isOwn := a.limits.TopicMaxAge[topic]
+	return isOwn
+}
+
 // Of returns the age of the messages of a topic, or 0.
 func (a ArchiveAges) Of(topic string) time.Duration {
 	return Limits{MaxAge: a.maxAge, TopicMaxAge: a.limits.TopicMaxAge}.ageOf(topic)
@@ -140,10 +146,10 @@ type Loss struct {
 var errAgesChanged = errors.New("the ages have changed during an expiry, which is repeated")
 
 // AnnounceExpiry is called before messages expire in the archive. It reports those that groups have not read, and
-// returns the function to call afterwards. After an error they must stay.
+// returns them with the function to call afterwards. After an error they must stay.
 func (m *Manager) AnnounceExpiry(
 	ctx context.Context, ages ArchiveAges, losses []Loss,
-) (done func(context.Context), _ error) {
+) (unread []Unread, done func(context.Context), _ error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r := &run{Manager: m, applied: ages.limits, origin: ages.origin}
@@ -156,19 +162,42 @@ func (m *Manager) AnnounceExpiry(
 	explain := func(last removal) Expired { return Expired{File: "archive", Why: whyOlder(last.age)} }
 	reports, err := r.announce(ctx, all, explain)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	hasChanged := !maps.Equal(m.Configured().TopicMaxAge, ages.origin.configured.TopicMaxAge)
 	if !m.areAgesKnown() || hasChanged || m.lengthened.Load() != ages.origin.lengthened {
-		return nil, errAgesChanged
+		return nil, nil, errAgesChanged
 	}
-	return func(ctx context.Context) {
+	for _, e := range reports {
+		unread = append(unread, e.Unread...)
+	}
+	return unread, func(ctx context.Context) {
 		m.mu.Lock() // the callbacks of the user come one by one
 		defer m.mu.Unlock()
 		r.trimAtOtherNodes(ctx, term, pointsOf(all))
 		r.warnUnread(reports...)
 		_ = r.notify(m.options.UnreadExpired, reports...) // fails only if the store closes
 	}, nil
+}
+
+// GroupOffsets returns the offsets of the groups in the queues of some topics.
+func (m *Manager) GroupOffsets(
+	ctx context.Context, selects func(topic string) bool,
+) (map[consumequeue.Named]map[string]int64, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	r := &run{Manager: m}
+	r.applied, r.origin = m.limitsWithOrigin()
+	readers, _, err := r.listReaders(ctx, selects)
+	all := map[consumequeue.Named]map[string]int64{}
+	for _, one := range readers {
+		name := one.queue.Name()
+		if all[name] == nil {
+			all[name] = map[string]int64{}
+		}
+		all[name][one.group] = one.next
+	}
+	return all, err
 }
 
 // trimAtOtherNodes appends the points of an expiry in the archive, for the topics that have an age of their own.

@@ -32,3 +32,10 @@ func readEpochs(s layout.Store, end int64) json.RawMessage {
 	inherited, _ := Origin(s, end)
 	return inherited
 }
+
+// IsUnchanged reports whether a store is a snapshot whose log, which ends at a physical offset, has got no records
+// since.
+func IsUnchanged(s layout.Store, end int64) bool {
+	var m marker
+	return markerFile(s).Read(&m) == nil && end <= m.End
+}

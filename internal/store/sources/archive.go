@@ -2,6 +2,7 @@ package sources
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sort"
 
@@ -15,6 +16,8 @@ type Archive interface {
 	// Describe returns the source with the beginning of a queue, and the physical offset up to which it has the log.
 	// It has all messages from Older.Start on, and may have earlier ones. ok is false if the log has no archive.
 	Describe(ctx context.Context, q consumequeue.Named) (_ Older, end int64, ok bool)
+	// LastRecord returns the number of the last confirmed change, or 0, and the physical offset after its record.
+	LastRecord() (commit, end int64)
 	// Failure returns why it does not answer, or nil.
 	Failure() error
 	// Narrow returns the lowest and the highest offset that the first message of a queue with at least a physical
@@ -41,3 +44,45 @@ func (t *Table) withArchive(ctx context.Context, q consumequeue.Named, nodes []O
 	}
 	return slices.Insert(nodes, at, archive)
 }
+
+// A node that lacks the last records of the archive would continue an earlier catalogue as the master. That can happen
+// long after readers have stopped to wait for it. So the table notes how far each node has come, and expects it until
+// an operator gives it up or removes it.
+
+// lastArchiveRecord is [Archive.LastRecord]. The caller does not hold mu.
+func (t *Table) lastArchiveRecord() (commit, end int64) {
+	if t.archive == nil {
+		return 0, 0
+	}
+	return t.archive.LastRecord()
+}
+
+// Member is another node that may become the master.
+type Member struct {
+	Name   string
+	Commit int64 // see Node
+}
+
+// Members returns the nodes that a master expects, by name.
+func (t *Table) Members() (all []Member) {
+	p := t.present()
+	if p.IsUnreplicated {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(t.nodes)) {
+		if e := t.nodes[name]; !t.isSelfLocked(e) && !e.isGone() {
+			all = append(all, Member{name, e.Commit})
+		}
+	}
+	for _, name := range p.Remembered {
+		if t.nodes[name] == nil {
+			all = append(all, Member{Name: name})
+		}
+	}
+	return all
+}
+
+// isGone reports whether nothing waits for a node any more.
+func (n *Node) isGone() bool { return n.Standing == GivenUp && !n.IsExpected }

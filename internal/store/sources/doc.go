@@ -18,7 +18,8 @@
 // A name does not identify a store, so identity.go recognizes a source by the ID of its store. The table forgets
 // removed nodes, except for sources, which must be given up.
 //
-// The table also tells which nodes may have a record that is corrupt in this log: see donors.go.
+// The table tells which nodes may have a record that is corrupt in this log: see donors.go. It also
+// knows which records of the archive they have: see archive.go.
 //
 // To add a further kind of source, describe it as an [Older]. history.Fetcher then asks it.
 //

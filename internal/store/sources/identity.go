@@ -70,7 +70,7 @@ func (t *Table) renameLocked(peer *Peer, p *Present) {
 	for _, former := range slices.Sorted(maps.Keys(t.nodes)) {
 		e, holder := t.nodes[former], p.peer(former)
 		isOwn := e.ID == peer.ID && former != peer.Name && (e.isDisplaced || slices.Contains(peer.FormerNames, former))
-		if !isOwn || e.Standing == GivenUp || holder.IsConnected && holder.ID == peer.ID {
+		if !isOwn || e.isGone() || holder.IsConnected && holder.ID == peer.ID {
 			continue
 		}
 		left := t.nodes[peer.Name]

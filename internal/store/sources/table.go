@@ -158,6 +158,7 @@ func (t *Table) Refresh() {
 	p := (*g).Present()
 	own := Peer{Description: (*g).Own(), FormerNames: p.FormerNames, IsConnected: true, Written: p.Written}
 	p.Peers = append(p.Peers, own)
+	commit, recordEnd := t.lastArchiveRecord()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := time.Now()
@@ -176,7 +177,14 @@ func (t *Table) Refresh() {
 		if peer := p.peerOf(e); peer.IsConnected || !p.IsMaster {
 			e.seen, e.written, e.isDisplaced = now, peer.Written, false
 		}
-		if e.Standing == Ordinary && now.Sub(e.seen) > forgetAfter {
+		if p.IsMaster && commit > 0 && e.written >= recordEnd {
+			e.Commit = commit // saved once the node is absent
+		}
+		switch {
+		case e.Standing != Ordinary || now.Sub(e.seen) <= forgetAfter:
+		case commit > 0:
+			e.Standing, e.IsExpected, e.Round, t.isDirty = GivenUp, true, e.Round+1, true
+		default:
 			t.forgetLocked(e)
 		}
 	}
@@ -189,7 +197,7 @@ func (t *Table) Refresh() {
 func (t *Table) Remove(name string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if e := t.nodes[name]; e != nil && e.Standing == Ordinary {
+	if e := t.nodes[name]; e != nil && (e.Standing == Ordinary || e.IsExpected) {
 		t.forgetLocked(e)
 	}
 }
@@ -200,7 +208,7 @@ func (t *Table) forgetLocked(e *entry) {
 	if t.isDirty = true; e.Round == 0 {
 		delete(t.nodes, e.Name)
 	} else {
-		e.Standing, e.Round = GivenUp, e.Round+1
+		e.Standing, e.IsExpected, e.Round = GivenUp, false, e.Round+1
 	}
 }
 
@@ -234,13 +242,13 @@ func (t *Table) decideLocked(p *Present) {
 	for _, e := range t.nodes {
 		isConnected := p.peerOf(e).IsConnected
 		if standing := s.standingOf(&e.Node, isConnected, all); standing != e.Standing {
-			e.Standing, e.Round, t.isDirty = standing, e.Round+1, true
+			e.Standing, e.IsExpected, e.Round, t.isDirty = standing, false, e.Round+1, true
 		}
 		var end int64
 		if e.Standing == Source && !isConnected {
 			end = cmp.Or(e.End, e.written, s.end)
 		}
-		t.isDirty = t.isDirty || end != e.End
+		t.isDirty = t.isDirty || end != e.End || e.Commit > 0 && !isConnected && !e.IsAbsent
 		e.End, e.IsAbsent = end, !isConnected
 	}
 }
@@ -287,9 +295,9 @@ func (t *Table) adoptLocked(e *entry, theirs *Node) {
 	if isOfSource := e.Standing == Source || theirs.Standing == Source; isOfSource && !e.IsStore(theirs.ID) {
 		t.describeLocked(theirs.Description)
 	}
-	e.IsAbsent = theirs.IsAbsent // not worth a write
+	e.IsAbsent, e.Commit = theirs.IsAbsent, theirs.Commit // not worth a write
 	before := e.Node
-	e.Standing, e.Round, e.End = theirs.Standing, theirs.Round, theirs.End
+	e.Standing, e.IsExpected, e.Round, e.End = theirs.Standing, theirs.IsExpected, theirs.Round, theirs.End
 	t.isDirty = t.isDirty || e.Node != before
 }
 
@@ -404,8 +412,8 @@ func (t *Table) GiveUp(name string) error {
 	if e == nil {
 		e = t.describeLocked(Description{Name: name})
 	}
-	if e != nil && e.Standing != GivenUp {
-		e.Standing, e.Round, e.End, e.firsts, t.isDirty = GivenUp, e.Round+1, 0, firsts{}, true
+	if e != nil && !e.isGone() {
+		e.Standing, e.IsExpected, e.Round, e.End, e.firsts, t.isDirty = GivenUp, false, e.Round+1, 0, firsts{}, true
 	}
 	return nil
 }

@@ -1,0 +1,114 @@
+package archived
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/warmlog/warmlog/archive"
+	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/files/layout"
+)
+
+// S3 fails single requests in normal operation, and a network can be away for some seconds. So the client repeats each
+// request that fails, and its callers only see the failures that last.
+
+const (
+	// briefly is how long a read, a list or a deletion is repeated. Their callers lose nothing if they begin again.
+	briefly = 500 * time.Millisecond
+	// patiently is how long an upload is repeated. Its failure costs all objects that its draft has uploaded.
+	patiently = 5 * time.Minute
+
+	minPause, maxPause = 100 * time.Millisecond, 5 * time.Second
+)
+
+// Backoff is the pause between two attempts. It doubles after each failure, and varies so that the attempts of many
+// callers spread out. The zero value is that after a success.
+type Backoff struct{ last time.Duration }
+
+// Next returns the pause after a failure.
+func (b *Backoff) Next() time.Duration {
+	b.last = min(max(2*b.last, minPause), maxPause)
+	return b.last - rand.N(b.last/4)
+}
+
+// isFinal reports whether an error is an answer, which another attempt would repeat.
+func isFinal(err error) bool {
+	return err == nil || isCorrupt(err) || errors.Is(err, layout.ErrUnsupported)
+}
+
+// isRefusal reports whether only an operator can cure an error.
+func isRefusal(err error) bool {
+	return errors.Is(err, archive.ErrDenied) || errors.Is(err, archive.ErrNoBucket)
+}
+
+// retry makes attempts until one is answered, or has failed after the time of patience.
+func (c *Client) retry(ctx context.Context, patience time.Duration, attempt func() error) error {
+	var pause Backoff
+	var trouble Trouble
+	defer c.troubles.remove(&trouble)
+	for began := time.Now(); ; {
+		err := attempt()
+		if isFinal(err) || time.Since(began) >= patience || patience == briefly && isRefusal(err) {
+			return err
+		}
+		if c.troubles.note(&trouble, err); !wake.Pause(ctx, pause.Next()) {
+			return err
+		}
+	}
+}
+
+// Trouble is a series of failures without a success between them. The zero value is none.
+type Trouble struct {
+	Err         error // of the last one
+	First, Last time.Time
+}
+
+// After returns the series with one more result.
+func (t Trouble) After(err error) Trouble {
+	if err == nil {
+		return Trouble{}
+	}
+	if t.Err == nil {
+		t.First = time.Now()
+	}
+	t.Err, t.Last = err, time.Now()
+	return t
+}
+
+// Duration returns the time from the first failure to the last one.
+func (t Trouble) Duration() time.Duration { return t.Last.Sub(t.First) }
+
+// troubles are those of the requests that are being repeated.
+type troubles struct {
+	mu  sync.Mutex
+	all map[*Trouble]bool
+}
+
+func (ts *troubles) note(t *Trouble, err error) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	*t, ts.all[t] = t.After(err), true
+}
+
+func (ts *troubles) remove(t *Trouble) {
+	if t.Err != nil {
+		ts.mu.Lock()
+		defer ts.mu.Unlock()
+		delete(ts.all, t)
+	}
+}
+
+// Trouble returns that of the request which has been repeated for the longest time.
+func (c *Client) Trouble() (longest Trouble) {
+	c.troubles.mu.Lock()
+	defer c.troubles.mu.Unlock()
+	for t := range c.troubles.all {
+		if t.Duration() >= longest.Duration() {
+			longest = *t
+		}
+	}
+	return longest
+}
