@@ -2,8 +2,10 @@ package archive_test
 
 import (
 	"context"
-	"os"
+	"fmt"
+	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -14,6 +16,7 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/buckettest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/tempdir"
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"go.uber.org/goleak"
 )
@@ -38,12 +41,17 @@ type rig struct {
 	dir     string
 	bucket  *buckettest.Bucket
 	options warmlog.Options
+	log     *testproc.Log
 }
 
 func newRig(t *testing.T, edits ...func(*warmlog.Options)) *rig {
-	r := &rig{t: t, dir: t.TempDir(), bucket: buckettest.New(t)}
+	return newRigIn(t, buckettest.New(t), edits...)
+}
+
+func newRigIn(t *testing.T, bucket *buckettest.Bucket, edits ...func(*warmlog.Options)) *rig {
+	r := &rig{t: t, dir: t.TempDir(), bucket: bucket, log: new(testproc.Log)}
 	r.options = warmlog.Options{
-		SegmentSize: segment, QueueFileSize: 2000, NoIndex: true,
+		SegmentSize: segment, QueueFileSize: 2000, NoIndex: true, Logger: slog.New(slog.NewTextHandler(r.log, nil)),
 		Retention: warmlog.Retention{MaxBytes: 2 * segment, Interval: time.Second},
 		Archive:   warmlog.Archive{Bucket: r.bucket, Grace: grace},
 	}
@@ -66,16 +74,6 @@ func (r *rig) reopen() {
 	r.t.Helper()
 	must(r.t, r.Close())
 	r.open()
-}
-
-// clone returns a backup of the store with the same bucket. It is not open.
-func (r *rig) clone() *rig {
-	must(r.t, r.Close())
-	c := &rig{t: r.t, dir: r.t.TempDir(), bucket: buckettest.At(r.bucket.Dir), options: r.options}
-	c.options.Archive.Bucket = c.bucket
-	must(r.t, os.CopyFS(c.dir, os.DirFS(r.dir)))
-	r.open()
-	return c
 }
 
 // add appends n messages to queue 0 of each topic, in turns.
@@ -153,6 +151,35 @@ func (r *rig) await(name string, isSet bool) {
 	r.t.Helper()
 	waitfor.Equal(r.t, "the condition "+name, isSet, func() bool { return r.cause(name) != nil })
 }
+
+// awaitCause waits until a condition has a cause with some texts.
+func (r *rig) awaitCause(name string, texts ...string) {
+	r.t.Helper()
+	waitfor.State(r.t, fmt.Sprintf("the condition %s with %q", name, texts), func() (string, bool) {
+		cause := fmt.Sprint(r.cause(name))
+		isMissing := func(text string) bool { return !strings.Contains(cause, text) }
+		return cause, r.cause(name) != nil && !slices.ContainsFunc(texts, isMissing)
+	})
+}
+
+// keys returns the sorted keys with a prefix.
+func (r *rig) keys(prefix string) []string {
+	r.t.Helper()
+	keys, err := buckettest.Keys(r.t.Context(), r.bucket.Bucket, prefix)
+	must(r.t, err)
+	return keys
+}
+
+// awaitSwept waits until the bucket has only the objects of the catalogue.
+func (r *rig) awaitSwept() {
+	r.t.Helper()
+	waitfor.Equal(r.t, "the unused objects", 0, func() int64 {
+		return int64(len(r.keys("data/"))) - r.Stats().Archive.Objects
+	})
+}
+
+// rest lets some times of grace pass.
+func (r *rig) rest(graces time.Duration) { time.Sleep(graces * r.options.Archive.Grace) }
 
 // verify checks all that the published roots need.
 func verify(t *testing.T, bucket archive.Bucket) (faults []error) {

@@ -122,9 +122,9 @@ func (l *lostPages) list() []Ref {
 	return slices.Collect(maps.Keys(l.all))
 }
 
-// AwaitedPage returns the corruption of a page for which the readers of a root wait, or nil. It only looks at the pages
-// that a reader or a sweep has missed, and asks the bucket for each once in some seconds.
-func (c *Client) AwaitedPage(ctx context.Context, r *Root) error {
+// AwaitedPage returns the corruption of a page for which the readers below a physical offset wait, or nil. It only
+// looks at the pages that a reader or a sweep has missed, and asks the bucket for each once in some seconds.
+func (c *Client) AwaitedPage(ctx context.Context, r *Root, below int64) error {
 	for _, ref := range c.lost.list() {
 		i := slices.IndexFunc(r.pages, func(p pageRef) bool { return p.Ref == ref })
 		var err error
@@ -133,7 +133,7 @@ func (c *Client) AwaitedPage(ctx context.Context, r *Root) error {
 		}
 		if _, err = skipped(err); err == nil {
 			c.lost.set(ref, false)
-		} else if isCorrupt(err) {
+		} else if isCorrupt(err) && r.pageBegin(i) < below {
 			if losses, _ := c.lossesIn(ctx, r, i); len(losses) > 0 {
 				return err
 			}

@@ -86,7 +86,7 @@ func (a *Archiver) checkBucket() {
 func (a *Archiver) checkPages(ctx context.Context) {
 	var err error
 	if r := a.loaded.Load(); r != nil {
-		err = a.client.AwaitedPage(ctx, r)
+		err = a.client.AwaitedPage(ctx, r, a.options.Log.Min())
 	}
 	if err != nil {
 		// It is no corruption for the callers of the store, because no reader skips a message.
