@@ -13,6 +13,7 @@ import (
 	"log/slog"
 	"math"
 	"net/http"
+	"net/url"
 	"os"
 	"strings"
 
@@ -39,6 +40,10 @@ func New(o Options) (archive.Bucket, error) {
 	if err != nil {
 		return nil, err
 	}
+	lookup, err := bucketLookup(o, server)
+	if err != nil {
+		return nil, err
+	}
 	if o.Transport == nil {
 		o.Transport = newTransport()
 	}
@@ -50,7 +55,7 @@ func New(o Options) (archive.Bucket, error) {
 		o.Region = cmp.Or(o.Region, s3utils.GetRegionFromURL(*server), "us-east-1")
 	}
 	b.client, err = minio.NewCore(server.Host, &minio.Options{
-		Creds: b.keys.signing, Secure: server.Scheme == "https", Region: o.Region,
+		Creds: b.keys.signing, Secure: server.Scheme == "https", Region: o.Region, BucketLookup: lookup,
 		Transport:  strictTransport{o.Transport},
 		MaxRetries: 1, // it counts the first attempt
 	})
@@ -59,6 +64,19 @@ func New(o Options) (archive.Bucket, error) {
 	}
 	b.client.SetS3EnableDualstack(strings.Contains(server.Host, ".dualstack.")) // minio-go would always use that name
 	return b, nil
+}
+
+// bucketLookup selects the form of addresses. [ParseURL] cannot make this check: if a URL has no endpoint, the
+// environment decides whether the server is AWS.
+func bucketLookup(o Options, server *url.URL) (minio.BucketLookupType, error) {
+	if !o.VirtualHost {
+		return minio.BucketLookupAuto, nil
+	}
+	// The wildcard in the certificates of AWS matches one label. Another server can have a certificate for the bucket.
+	if s3utils.IsAmazonEndpoint(*server) && server.Scheme == "https" && strings.Contains(o.Bucket, ".") {
+		return 0, errors.New("AWS has no certificate for the virtual-host address of a bucket with a dot in its name")
+	}
+	return minio.BucketLookupDNS, nil
 }
 
 func (b *bucket) String() string       { return b.url }

@@ -38,6 +38,10 @@
 // calls, so this package does not. Put sends Content-MD5, by which the server refuses corrupt bytes. S3 accepts 5 GB in
 // one PUT, far more than an object has, so there are no multipart uploads whose parts could be left behind.
 //
+// The address of an object is HOST/BUCKET/KEY, except at AWS, Google Cloud and Alibaba Cloud. For another provider
+// that requires BUCKET.HOST/KEY, set [Options.VirtualHost], or virtual-host=true in the URL. DNS and the certificate of
+// the server must then cover that name. If DNS lacks the name of a missing bucket, calls fail as in an outage.
+//
 // Source: the user guide and the API reference of Amazon S3.
 //
 // # Servers

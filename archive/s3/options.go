@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"regexp"
 	"strings"
@@ -31,10 +32,16 @@ type Options struct {
 	// Transport carries all requests, also those for credentials. nil: one that keeps 64 idle connections for a minute,
 	// and honours HTTPS_PROXY, HTTP_PROXY and NO_PROXY.
 	Transport http.RoundTripper `json:"-"`
+	// VirtualHost puts the bucket into the host name of all requests: BUCKET.HOST/KEY instead of HOST/BUCKET/KEY. Some
+	// providers accept only that form. The endpoint must have a host name, to which the bucket is added. false: only
+	// AWS, Google Cloud and Alibaba Cloud get that form, unless the bucket has a dot in its name and https is used.
+	VirtualHost bool
 }
 
 // ParseURL reads a URL like s3://bucket/prefix?endpoint=http://127.0.0.1:8333&region=eu-west-1. Only the bucket is
-// required. It refuses credentials, because URLs appear in logs and in lists of processes. Its errors quote no input.
+// required. The parameter virtual-host, which is true or false, sets [Options.VirtualHost].
+//
+// It refuses credentials, because URLs appear in logs and in lists of processes. Its errors quote no input.
 func ParseURL(text string) (Options, error) {
 	// A secret key can contain a slash, and then a parser takes its end for the path.
 	if strings.Contains(text, "@") {
@@ -47,15 +54,21 @@ func ParseURL(text string) (Options, error) {
 	query, err := url.ParseQuery(u.RawQuery)
 	valid := err == nil
 	for name, values := range query {
-		known := name == "endpoint" || name == "region"
+		known := name == "endpoint" || name == "region" || name == "virtual-host"
 		// An empty endpoint, as from a variable that is not set, would send the archive to AWS.
 		valid = valid && known && len(values) == 1 && values[0] != ""
 	}
 	if !valid {
-		return Options{}, errors.New("an S3 URL takes only the parameters endpoint and region, each with one value")
+		return Options{}, errors.New(
+			"an S3 URL takes only the parameters endpoint, region and virtual-host, each with one value")
+	}
+	virtualHost := query.Get("virtual-host")
+	if virtualHost != "" && virtualHost != "true" && virtualHost != "false" {
+		return Options{}, errors.New("virtual-host must be true or false")
 	}
 	o := Options{
 		Bucket: u.Host, Prefix: strings.Trim(u.Path, "/"), Endpoint: query.Get("endpoint"), Region: query.Get("region"),
+		VirtualHost: virtualHost == "true",
 	}
 	if _, err := o.check(); err != nil {
 		return Options{}, err
@@ -78,10 +91,26 @@ func (o Options) check() (*url.URL, error) {
 		return nil, errors.New("an S3 region is a name like eu-west-1")
 	case !hasKeys && o.AccessKey+o.SecretKey+o.SessionToken != "":
 		return nil, errors.New("credentials for S3 need both AccessKey and SecretKey")
-	case o.Endpoint == "":
+	case o.VirtualHost && o.Bucket != strings.ToLower(o.Bucket):
+		// Host names ignore case, so the requests could reach another bucket.
+		return nil, errors.New("virtual-host addresses need an S3 bucket without capital letters in its name")
+	}
+	server, err := parseEndpoint(o.Endpoint)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := netip.ParseAddr(server.Hostname()); err == nil && o.VirtualHost {
+		return nil, errors.New("virtual-host addresses need an S3 endpoint with a host name, not with an IP address")
+	}
+	return server, nil
+}
+
+// parseEndpoint returns the URL of a server, or that of AWS if the endpoint is empty.
+func parseEndpoint(endpoint string) (*url.URL, error) {
+	if endpoint == "" {
 		return &url.URL{Scheme: "https", Host: "s3.amazonaws.com"}, nil
 	}
-	bare := strings.TrimSuffix(o.Endpoint, "/")
+	bare := strings.TrimSuffix(endpoint, "/")
 	if u, err := url.Parse(bare); err == nil && u.Hostname() != "" {
 		if bare == "http://"+u.Host || bare == "https://"+u.Host {
 			return u, nil
@@ -106,6 +135,9 @@ func (o Options) String() string {
 	}
 	if o.Region != "" {
 		query = append(query, "region="+o.Region)
+	}
+	if o.VirtualHost {
+		query = append(query, "virtual-host=true")
 	}
 	u := url.URL{Scheme: "s3", Host: o.Bucket, Path: strings.Trim(o.Prefix, "/"), RawQuery: strings.Join(query, "&")}
 	return strings.ReplaceAll(u.String(), "@", "%40")

@@ -15,6 +15,10 @@ func TestURLsAreParsedAndPrinted(t *testing.T) {
 		"s3://bucket/a?region=r&endpoint=http://[::1]:8333": {
 			Bucket: "bucket", Prefix: "a", Endpoint: "http://[::1]:8333", Region: "r",
 		},
+		"s3://Bucket?virtual-host=false&endpoint=http://[::1]": {Bucket: "Bucket", Endpoint: "http://[::1]"},
+		"s3://a.b?virtual-host=true&endpoint=https://s3.test": {
+			Bucket: "a.b", Endpoint: "https://s3.test", VirtualHost: true,
+		},
 	} {
 		for _, text := range []string{text, want.String()} {
 			if got, err := ParseURL(text); err != nil || got != want {
@@ -30,6 +34,9 @@ func TestBadURLsAreRefusedWithoutAnEcho(t *testing.T) {
 		"bucket/a//b", "bucket/%1b", "bucket#HIDDEN", "bucket?secret=HIDDEN", "bucket?HIDDEN", "bucket?endpoint=",
 		"bucket?region=a&region=b", "bucket?region=a;HIDDEN", "bucket?region=HIDDEN/", "bucket?endpoint=localhost:1",
 		"bucket?endpoint=http://id:HIDDEN%40localhost", "bucket?endpoint=http://localhost/HIDDEN",
+		"bucket?virtual-host", "bucket?virtual-host=HIDDEN", "bucket?virtual-host=true&virtual-host=true",
+		"HIDDEN?virtual-host=true", "bucket?virtual-host=true&endpoint=http://127.0.0.1:8333",
+		"bucket?virtual-host=true&endpoint=https://[::1]",
 	} {
 		_, err := ParseURL("s3://" + rest)
 		if err == nil {
