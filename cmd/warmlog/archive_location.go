@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -29,6 +30,7 @@ location. Parameters follow it as in a URL, such as '/mnt/archive?max-age=90d&gr
   delete-unarchived  on a full disk, lose messages that the archive lacks, to accept new ones
   free-segments      let long-lived topics leave the disk, in an archive that release 0.6 began
   endpoint, region   of S3, such as endpoint=https://storage.example.com
+  virtual-host       address S3 as BUCKET.HOST instead of HOST/BUCKET, as some providers require
 
 Credentials for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or from the other
 places that package archive/s3 lists. The log remembers its archive: to end it, start all
@@ -88,6 +90,13 @@ func takeParameters(parameters url.Values, o *warmlog.Archive) error {
 			return errors.New("a parameter of the archive is given twice")
 		case name == "endpoint", name == "region":
 			continue
+		case name == "virtual-host":
+			on, err := parseSwitch(name, value)
+			if err != nil {
+				return err
+			}
+			parameters.Set(name, strconv.FormatBool(on)) // package s3 accepts only this spelling
+			continue
 		case durations[name] != nil:
 			d, err := typed.ParseDuration(value)
 			if err != nil || d < 0 {
@@ -95,18 +104,28 @@ func takeParameters(parameters url.Values, o *warmlog.Archive) error {
 			}
 			*durations[name] = d
 		case switches[name] != nil:
-			meaning := booleans[strings.ToLower(value)]
-			if value != "" && meaning == "" {
-				return fmt.Errorf("%s must be true or false", name)
+			on, err := parseSwitch(name, value)
+			if err != nil {
+				return err
 			}
-			*switches[name] = meaning != "false"
+			*switches[name] = on
 		default:
 			return errors.New("an archive has only the parameters max-age, max-delay, grace, delete-unarchived, " +
-				"free-segments, endpoint and region; credentials belong in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+				"free-segments, endpoint, region and virtual-host; " +
+				"credentials belong in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
 		}
 		delete(parameters, name)
 	}
 	return nil
+}
+
+// parseSwitch parses the value of a parameter that is true or false. A parameter without a value is true.
+func parseSwitch(name, value string) (bool, error) {
+	meaning := booleans[strings.ToLower(value)]
+	if value != "" && meaning == "" {
+		return false, fmt.Errorf("%s must be true or false", name)
+	}
+	return meaning != "false", nil
 }
 
 func bucketAt(place string, parameters url.Values) (archive.Bucket, error) {
@@ -120,7 +139,7 @@ func bucketAt(place string, parameters url.Values) (archive.Bucket, error) {
 	case place == "":
 		return nil, errors.New("an archive is a directory or s3://BUCKET/PREFIX")
 	case len(parameters) > 0:
-		return nil, errors.New("endpoint and region require s3://BUCKET/PREFIX")
+		return nil, errors.New("endpoint, region and virtual-host require s3://BUCKET/PREFIX")
 	}
 	return archive.Dir(place), nil
 }
