@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net/http"
 	"os"
 	"strings"
@@ -22,9 +21,17 @@ const (
 	instanceTimeout = 3 * time.Second
 )
 
+// timeouts are the limits that tests shorten.
+type timeouts struct {
+	process time.Duration // for a run of a credential_process, which may wait for a person
+	pipe    time.Duration // for its children to close its output, once it has ended
+}
+
+var defaultTimeouts = timeouts{process: time.Minute, pipe: 5 * time.Second}
+
 // findKeys asks the sources in the comment of the package. The chain of minio-go would hide their errors, go on with
 // another identity or with none, and ignore AWS_EC2_METADATA_DISABLED.
-func findKeys(o Options) (credentials.Value, error) {
+func findKeys(o Options, limits timeouts) (credentials.Value, error) {
 	if o.AccessKey != "" {
 		return credentials.Value{
 			AccessKeyID: o.AccessKey, SecretAccessKey: o.SecretKey, SessionToken: o.SessionToken,
@@ -35,32 +42,11 @@ func findKeys(o Options) (credentials.Value, error) {
 	if err != nil || keys.AccessKeyID+keys.SecretAccessKey != "" {
 		return keys, err
 	}
-	keys, err = profileKeys(o)
+	keys, err = profileKeys(o, limits)
 	if err != nil || keys.AccessKeyID != "" {
 		return keys, err
 	}
 	return roleKeys(o)
-}
-
-// profileKeys returns neither keys nor an error if the user has configured no profile.
-func profileKeys(o Options) (credentials.Value, error) {
-	keys, err := ask(new(credentials.FileAWSCredentials), o, lookupTimeout)
-	if err == nil {
-		return keys, nil
-	}
-	// A service often has no home, or may not enter it. A missing section has no error of its own type.
-	file, isFile := err.(*fs.PathError)
-	_, noHome := os.UserHomeDir()
-	noFiles := isFile && file.Op == "open"
-	noPaths := noHome != nil && err.Error() == noHome.Error()
-	absent := noFiles || noPaths || err.Error() == `section "default" does not exist`
-	profile := cmp.Or(os.Getenv("AWS_PROFILE"), "default")
-	if absent && profile == "default" {
-		return keys, nil
-	}
-	// The error of the parser quotes the line, which can have a secret.
-	return keys, fmt.Errorf("the profile %q in the shared files of AWS is missing or malformed, "+
-		"or its credential_process or single sign-on has failed", profile)
 }
 
 func roleKeys(o Options) (credentials.Value, error) {

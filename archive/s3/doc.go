@@ -19,6 +19,17 @@
 //
 // A call renews temporary credentials after half of their life, and others after a minute.
 //
+// # A credential_process
+//
+// The command runs without a shell, so variables and ~ are not expanded. Put double or single quotes around a path, an
+// argument or a value after = that contains a space, # or ;. The process gets no input. Its error output is discarded,
+// and errors quote neither the command nor its output. It may print 1 MiB.
+//
+// After a minute the process is killed together with its process group, and on Linux with all its descendants. The
+// group is also killed if a child keeps the output open for 5 seconds after the end of the process. If the program runs
+// in the foreground of a terminal, the process gets no group of its own, because it could then not ask for a password.
+// Orphans then keep running, and on macOS all children do, but they do not delay the next renewal.
+//
 // # The bucket
 //
 // A store needs s3:GetObject, s3:PutObject and s3:DeleteObject below its prefix, and s3:ListBucket on the bucket.

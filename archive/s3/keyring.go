@@ -32,7 +32,7 @@ type keyring struct {
 }
 
 func newKeyring(o Options) *keyring {
-	k := &keyring{find: func() (credentials.Value, error) { return findKeys(o) }}
+	k := &keyring{find: func() (credentials.Value, error) { return findKeys(o, defaultTimeouts) }}
 	k.signing = credentials.New(k)
 	return k
 }
