@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -129,5 +131,54 @@ func TestCallsWaitForARenewalOnlyWithoutValidKeys(t *testing.T) {
 			}
 			source <- step.next
 		}
+	})
+}
+
+func TestARenewalFollowsASourceThatIgnoresItsDeadline(t *testing.T) {
+	t.Setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", "http://127.0.0.1/container") // the transport opens no connection
+	synctest.Test(t, func(t *testing.T) {
+		var requests atomic.Int32
+		release := make(chan struct{})
+		k := newKeyring(Options{Transport: transportFunc(func(*http.Request) (*http.Response, error) {
+			key := "new"
+			if requests.Add(1) == 1 {
+				<-release
+				key = "late"
+			}
+			body := strings.NewReader(`{"AccessKeyId": "` + key + `", "SecretAccessKey": "s"}`)
+			return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(body)}, nil
+		})})
+		if err := k.prepare(t.Context()); !errors.Is(err, errNoKeys) {
+			t.Errorf("the first renewal returned %v", err)
+		}
+		must(t, k.prepare(t.Context()))
+		close(release)
+		synctest.Wait()
+		if keys, err := k.Retrieve(); keys.AccessKeyID != "new" {
+			t.Errorf("the key is %q, %v", keys.AccessKeyID, err)
+		}
+	})
+}
+
+func TestSearchesThatHangAreLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var calls atomic.Int32
+		k, release := newKeyring(Options{}), make(chan struct{})
+		k.find = func() (credentials.Value, error) {
+			calls.Add(1)
+			<-release
+			return credentials.Value{AccessKeyID: "id", SecretAccessKey: "s"}, nil
+		}
+		for range 2 * maxSearches {
+			if err := k.prepare(t.Context()); !errors.Is(err, errNoKeys) {
+				t.Errorf("a renewal returned %v", err)
+			}
+		}
+		if calls.Load() != maxSearches {
+			t.Errorf("%d searches hang", calls.Load())
+		}
+		close(release)
+		synctest.Wait()
+		must(t, k.prepare(t.Context()))
 	})
 }

@@ -17,7 +17,9 @@
 //  6. The role of an EC2 instance, unless AWS_EC2_METADATA_DISABLED is true. AWS_EC2_METADATA_SERVICE_ENDPOINT replaces
 //     the address of its service.
 //
-// A call renews temporary credentials after half of their life, and others after a minute.
+// A call renews temporary credentials after half of their life, and others after a minute. A renewal fails after 90
+// seconds at the latest, even if its source cannot be interrupted, such as a file on a dead network mount. The next one
+// runs unless 100 such attempts still hang.
 //
 // # A credential_process
 //
