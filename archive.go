@@ -37,28 +37,40 @@ import (
 // is gone after about two and a half times Grace. If you delete a topic that is in every object, the master copies the
 // whole archive in the background. That takes longer, and can double the size of the bucket until Grace has passed.
 //
+// An object that was written again stays until each other node of the group has the record of that, is removed, or is
+// given up. The condition [ArchiveUnswept] names such a node. A store without package node knows no other nodes.
+//
+// The messages that have expired by MaxAge return if a master starts with a longer age within Grace, or at any later
+// time if no master has run since. The master logs the groups that have skipped them, with offsets for a reset.
+//
 // # Corruption
 //
 // Each part of an object has a checksum. If an object is corrupt or missing, the master asks its slaves for the
 // messages. If none has them, readers skip them as they skip a corrupt record, and the store has the condition
-// [ArchiveIncomplete]. The catalogue, which lists the objects, is stored twice. If both copies of a part of it are
-// lost, the readers of that part wait until you put one back.
+// [ArchiveIncomplete]. The catalogue, which lists the objects, is stored twice. If both copies of a page of it are
+// lost, the readers of that page wait until you put one back, or call offline.GiveUpPages.
+//
+// The master uploads a missing object or page again if its log still has all of it. If the bucket lacks the last
+// changes, as a copy of it can, the master continues from an earlier state. If the log does not reach back to one, the
+// store waits as in an outage, because the rest may still arrive.
 //
 // # Two copies of one log
 //
-// A restored backup, or a second master after a forced promotion, can write to the same bucket as its original. Each
-// writes objects under new keys, publishes its state as one object in the folder heads, and deletes no object that
-// another published state needs. A master that finds the state of another copy has the condition [ArchiveForked],
-// which names that object. Removed messages can stay in the bucket for as long as it exists. Delete it when the other
-// copy is gone for good. Until then, "warmlog restore --head" can bring back the messages of that copy.
+// A restored or copied store writes a branch of its own: see docs/history.md#copies-and-branches. Each branch publishes
+// its state as one object in the folder heads, and no store deletes an object that a published state needs. Until
+// [Store.TakeOverArchive], a copy deletes only the objects that it has written. The slaves of a copy share its branch.
+// A restored node that follows a master, or that reaches one of its Replicas as a master, returns to their branch.
+//
+// A second master after a forced promotion stays in the branch of its group, with a head of its own. The condition
+// [ArchiveForked] names that head until you drop it, and "warmlog restore --head" can bring back its messages.
 //
 // Three cases need care:
 //
-//   - A copy that starts from the last state of a stopped original counts as its successor. Its trims and ages then
-//     remove archived messages for both.
-//   - If you promote a slave that was cut off for longer than Grace, it lacks the archived messages that its master has
-//     removed in that time. If that master still runs, the new one can also lack the messages of an object that the
-//     former one has rewritten. The head of the former one still has those.
+//   - A clone of a whole volume looks like its original. If that is stopped, the clone counts as its successor, and its
+//     trims and ages remove archived messages for both.
+//   - A backup or a slave that is older than Grace continues with the earliest state that its branch still has. It
+//     lacks the archived messages that were removed until then. If that branch was dropped, it finds no state, unless
+//     it is from before a copy that has taken the archive over.
 //   - When one of two masters gives way, a group that has read there returns to the place where the two logs parted. If
 //     only the archive still has that place, the group returns to its last offset at the other master instead, and may
 //     get some messages twice.
@@ -85,8 +97,8 @@ type Archive struct {
 	// MaxDelay is the time after which messages are uploaded although they do not fill an object. 0: 10 minutes.
 	MaxDelay time.Duration
 	// Grace is how long an object stays in the bucket after its last use. It protects the uploads of another master,
-	// so it must be far longer than an upload takes. It is also the least time between two rewrites of an object that
-	// has lost some of its messages. 0: a day.
+	// so it must be far longer than an upload takes. It is also the time within which a mistake can be undone, and the
+	// least time between two rewrites of an object that has lost some of its messages. 0: a day.
 	Grace time.Duration
 	// DeleteUnarchived lets the limits of Retention delete segments that the archive lacks, once the disk is above
 	// Retention.DeleteAbove or refuses appends. So producers go on during a long outage, and also if they are faster
@@ -111,7 +123,7 @@ type ArchiveStats struct {
 	LagBytes int64
 	Lag      time.Duration
 
-	Objects   int64 // with messages
+	Objects   int64 // with messages that readers get
 	Bytes     int64 // of those objects
 	LostBytes int64 // of the log that were deleted before their upload, since the archive began
 

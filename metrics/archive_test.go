@@ -1,18 +1,24 @@
 package metrics_test
 
 import (
+	"fmt"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/archive"
+	"github.com/warmlog/warmlog/internal/testing/bubble"
+	"github.com/warmlog/warmlog/internal/testing/buckettest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/metrics"
+	"github.com/warmlog/warmlog/node"
 )
 
 func TestStateAndLagOfTheArchiveAreShown(t *testing.T) {
@@ -49,6 +55,40 @@ func TestStateAndLagOfTheArchiveAreShown(t *testing.T) {
 		waitfor.State(t, "the archive", func() (string, bool) {
 			return b.shows(`(?s)id="archive" class="all">.*/bucket<.*>fails<.*lag [\d.]+ KiB; the oldest.*objects: 1 `)
 		})
+	})
+}
+
+// A stopped group has its offset in the archive, and the page shows the age of that message.
+func TestMonitoringDownloadsNothingTwice(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		const groups, segment = 5, 64 << 10
+		bucket := buckettest.New(t)
+		o := warmlog.Options{SegmentSize: segment, NoIndex: true, Archive: warmlog.Archive{Bucket: bucket}}
+		o.Retention.MaxBytes = segment
+		n, err := node.Open(t.Context(), t.TempDir(), node.Options{Store: o})
+		storetest.Must(t, err)
+		defer n.Close()
+		storetest.Append(t, n.Store(), "orders", 0, 0, 2000)
+		for i := range int64(groups) {
+			storetest.Must(t, n.Commit("orders", fmt.Sprint("stopped", i), 0, 100*i))
+		}
+		waitfor.Call(t, "the upload", n.Store().FlushArchive)
+		_, err = n.Store().Retain(t.Context())
+		storetest.Must(t, err)
+		h := metrics.Handler(n.Store(), n)
+		look := func() (downloaded int64, page string) {
+			time.Sleep(time.Minute) // the caches of readers are empty by then
+			before, answer := n.Store().Stats().Archive.DownloadedBytes, httptest.NewRecorder()
+			h.ServeHTTP(answer, httptest.NewRequest("GET", "/status.json", nil))
+			synctest.Wait()
+			return n.Store().Stats().Archive.DownloadedBytes - before, answer.Body.String()
+		}
+		if first, _ := look(); first == 0 {
+			t.Fatal("no group is in the archive")
+		}
+		if again, page := look(); again > 0 || strings.Count(page, `"Age":120`) != groups {
+			t.Errorf("the second look downloads %d bytes: %s", again, page)
+		}
 	})
 }
 

@@ -81,9 +81,9 @@ func (n *Node) SourceLoss(ctx context.Context, name string) ([]QueueLoss, error)
 }
 
 // GiveUpSource ends the wait for a node that is lost, and returns the messages that only it had, by topic and queue.
-// It is a source, or any node that may have a corrupt record intact. The readers of those messages get a report of the
-// gap, and go on. The decision outlasts restarts and promotions. If the node connects again after all, the messages
-// that it still has can be read again.
+// It is a source, any node that may have a corrupt record intact, or one for which the archive keeps replaced objects.
+// The readers of those messages get a report of the gap, and go on. The decision outlasts restarts and promotions. If
+// the node connects again after all, the messages that it still has can be read again.
 //
 // If another store runs under the name of a source, the call gives up the former store, and the new one takes its
 // place.

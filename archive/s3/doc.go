@@ -27,10 +27,10 @@
 // argument or a value after = that contains a space, # or ;. The process gets no input. Its error output is discarded,
 // and errors quote neither the command nor its output. It may print 1 MiB.
 //
-// After a minute the process is killed together with its process group, and on Linux with all its descendants. The
-// group is also killed if a child keeps the output open for 5 seconds after the end of the process. If the program runs
-// in the foreground of a terminal, the process gets no group of its own, because it could then not ask for a password.
-// Orphans then keep running, and on macOS all children do, but they do not delay the next renewal.
+// After a minute the process is killed together with its process group. The group is also killed if a child keeps the
+// output open for 5 seconds after the end of the process. If the program runs in the foreground of a terminal, the
+// process gets no group of its own, because it could then not ask for a password. Its children then keep running, but
+// they do not delay the next renewal.
 //
 // # The bucket
 //

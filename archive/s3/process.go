@@ -1,7 +1,6 @@
 package s3
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -9,9 +8,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
-	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
@@ -78,51 +74,11 @@ func runProcess(ctx context.Context, command []string, ownGroup bool, pipeTimeou
 	return nil, fmt.Errorf("has failed: %w", err)
 }
 
-// killAll kills a process, its descendants, and its group if it has its own. Only the group includes orphans, and only
-// the descendants include those that are in another group. Errors are ignored: any of them may have ended already.
+// killAll kills a process, and its group if it has its own. Errors are ignored: any of them may have ended already.
 func killAll(process *os.Process, ownGroup bool) {
-	var targets []int
-	if process.Signal(syscall.Signal(0)) == nil { // after Wait, its ID can belong to another process
-		targets = descendants(process.Pid)
+	if _ = process.Kill(); ownGroup {
+		_ = syscall.Kill(-process.Pid, syscall.SIGKILL)
 	}
-	if ownGroup {
-		targets = append(targets, -process.Pid)
-	}
-	_ = process.Kill()
-	for _, target := range targets {
-		_ = syscall.Kill(target, syscall.SIGKILL)
-	}
-}
-
-// descendants returns the IDs of the children of a process, of their children, and so on. It finds none without the
-// /proc of Linux. Source: proc_pid_stat(5).
-func descendants(root int) []int {
-	// A /proc that was mounted for another PID namespace shows IDs that mean other processes here.
-	if self, err := os.Readlink("/proc/self"); err != nil || self != strconv.Itoa(os.Getpid()) {
-		return nil
-	}
-	paths, _ := filepath.Glob("/proc/[0-9]*/stat") // it fails only for an invalid pattern
-	children := map[int][]int{}
-	for _, path := range paths {
-		stat, err := os.ReadFile(path)
-		if err != nil { // the process has ended
-			continue
-		}
-		// The second field is the name of the program in parentheses. It can contain spaces and parentheses.
-		first, _, _ := strings.Cut(string(stat), " ")
-		afterName := string(stat[bytes.LastIndexByte(stat, ')')+1:])
-		var id, parent int
-		var state string
-		if _, err := fmt.Sscan(first+afterName, &id, &state, &parent); err == nil {
-			children[parent] = append(children[parent], id)
-		}
-	}
-	found := []int{root}
-	for i := 0; i < len(found); i++ {
-		found = append(found, children[found[i]]...)
-		delete(children, found[i]) // an ID that was reused during the scan could form a cycle
-	}
-	return found[1:]
 }
 
 // startFailure returns the reason why a program did not start, without the name of the program.

@@ -6,7 +6,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -118,27 +117,15 @@ func TestARenewalFollowsAProcessThatHangs(t *testing.T) {
 	waitfor.Call(t, "the next renewal", k.prepare)
 }
 
+// The script is cancelled once its child has opened a pipe. Afterwards no process may have that open.
 func TestAProcessIsKilledWithItsChildren(t *testing.T) {
-	t.Run("an orphan in its group", func(t *testing.T) {
-		testKill(t, `(sleep 600 &) 3>"$1"; exec sleep 600`, true)
-	})
-	t.Run("a grandchild without a group", func(t *testing.T) {
-		if runtime.GOOS != "linux" {
-			t.Skip("needs /proc")
-		}
-		testKill(t, `(sleep 600 3>"$1" & wait) & wait`, false)
-	})
-}
-
-// testKill cancels a script once that has opened the pipe in its argument, and waits until no process has it open.
-func testKill(t *testing.T, text string, ownGroup bool) {
 	pipe, opened, closed := watchPipe(t)
-	command := []string{script(t, "tool", text), pipe}
+	command := []string{script(t, "tool", `(sleep 600 &) 3>"$1"; exec sleep 600`), pipe}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	result := make(chan error, 1)
 	go func() {
-		_, err := runProcess(ctx, command, ownGroup, time.Hour)
+		_, err := runProcess(ctx, command, true, time.Hour)
 		result <- err
 	}()
 	must(t, waitfor.Receive(t, "the start of the child", opened))

@@ -14,7 +14,7 @@ func (a *app) archive() *cobra.Command {
 		Use:   "archive",
 		Short: "Take an archive over, drop one of its branches, or give up its lost pages",
 		Long: `These commands change the archive at LOCATION, which is written as for serve --archive. They
-need no broker, and running ones notice the change within a minute. Each copy of a store
+need no broker, and the conditions of running ones end within a minute. Each copy of a store
 writes a branch of its archive, which inspect lists: see docs/history.md#copies-and-branches.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },

@@ -26,7 +26,7 @@ location. Parameters follow it as in a URL, such as '/mnt/archive?max-age=90d&gr
 
   max-age            how long the archive keeps a message (default for ever)
   max-delay          upload messages after this time although they fill no object (default 10m)
-  grace              how long an object stays after its last use (default 1d)
+  grace              how long unused objects stay, and mistakes can be undone (default 1d)
   delete-unarchived  on a full disk, lose messages that the archive lacks, to accept new ones
   free-segments      let long-lived topics leave the disk, in an archive that release 0.6 began
   endpoint, region   of S3, such as endpoint=https://storage.example.com

@@ -26,7 +26,7 @@ func (a *app) giveUp() *cobra.Command {
 not consumed. These are older messages, and those whose records are corrupt at the master. Their
 readers wait for that node, which the condition source-absent names. If a source has got a new
 disk, NODE means its former store, and the node may run. Without --force the command changes
-nothing.
+nothing. It also accepts a node that the condition archive-unswept names.
 
 With --force the readers skip those messages, also after a restart or a fail-over. If the node
 connects again after all, the messages that it still has can be read again.

@@ -179,6 +179,25 @@ func TestWeekOldCopyGetsTheNearestRoot(t *testing.T) {
 	})
 }
 
+func TestBackupFromBeforeATakeOverKeepsItsMessages(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		r := newRig(t).fill()
+		backup, moved := r.backup(), r.fill().clone()
+		must(t, r.Close())
+		moved.open()
+		waitfor.Call(t, "the take-over", moved.TakeOverArchive)
+		must(t, moved.DeleteTopic(t.Context(), "b"))
+		moved.rest(4)
+		backup.changesOnlyOwnKeys()
+		backup.open()
+		backup.add(10, "a")
+		backup.settle()
+		backup.expect("a", pulled{messages: 210})
+		backup.awaitCause(warmlog.ArchiveAhead, `"a"/0 from 200 to 400`)
+		moved.expect("a", pulled{messages: 400})
+	})
+}
+
 // Nothing tells a volume that was set back from its original, except that the archive has more.
 func TestStoreThatWasSetBackReportsTheOffsetsOfTheArchive(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {

@@ -15,7 +15,6 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/buckettest"
 	"github.com/warmlog/warmlog/internal/testing/long"
-	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/offline"
 )
 
@@ -98,7 +97,9 @@ func TestLostPageStopsOnlyItsOwnReaders(t *testing.T) {
 		must(t, r.DeleteTopic(t.Context(), "deleted"))
 		r.add(100, "later")
 		r.settle()
-		waitfor.True(t, "the sweep", func() bool { return !slices.Contains(r.keys("data/"), first) })
+		if r.rest(3); slices.Contains(r.keys("data/"), first) {
+			t.Error("the object with the deleted topic stays")
+		}
 
 		end(r, putBack, lost)
 		r.await(warmlog.ArchiveFailed, false)

@@ -142,6 +142,34 @@ func TestSearchBisectsThePages(t *testing.T) {
 	}
 }
 
+func TestTrimsReadEachPageAboutOnce(t *testing.T) {
+	long.Slow(t)
+	const pages, queues = 12, 40
+	bucket := buckettest.New(t)
+	r := write(t, bucket, pages*maxPageObjects, queues, func(object int64, id int32) int {
+		if object%queues != int64(id) {
+			return 0
+		}
+		return 1
+	})
+	c, all := newClient(t, bucket, 0), map[Name]Removal{} // its cache has only a few pages
+	firstOf := func(id int32) int64 { return 1 + int64(id)*7%queues*(pages*maxPageObjects/queues-2)/queues }
+	for id := range int32(queues) {
+		all[queue(id)] = Removal{First: firstOf(id), At: r.End}
+	}
+	d := c.NewDraft(r, 2, 0)
+	must(t, d.Remove(t.Context(), all))
+	if n := c.Stats().Requests; n > 2*pages {
+		t.Errorf("%d requests for %d pages", n, pages)
+	}
+	for id := range int32(queues) {
+		q, object := d.Queues[queue(id)], firstOf(id)*queues+int64(id)
+		if q.First != firstOf(id) || q.Floor != object*testSegment {
+			t.Errorf("queue %d is %+v, and should begin in object %d", id, q, object)
+		}
+	}
+}
+
 func TestReadersFetchOnlyWhatTheyNeedAndShareRequests(t *testing.T) {
 	long.Slow(t)
 	const objects, queues, each, budget, delay = 12, 200, 25, 48 << 20, 30 * time.Millisecond

@@ -30,7 +30,11 @@ func (o *Origin) code(c *codec) {
 }
 
 // BranchOff makes a draft the first root of a branch.
-func (d *Draft) BranchOff(o Origin) { d.Origin, d.ancestors, d.Writer, d.IsChanged = o, nil, 0, true }
+func (d *Draft) BranchOff(o Origin) {
+	all := slices.Concat(d.inherited, d.ancestors, []Ref{d.claim()})
+	d.inherited = all[max(len(all)-maxAncestors, 0):]
+	d.Origin, d.ancestors, d.Writer, d.IsChanged = o, nil, 0, true
+}
 
 // branches is a set of branches.
 type branches map[Branch]bool
@@ -111,19 +115,28 @@ func (r *Root) HasNewerMessages(other *Root) bool {
 	return false
 }
 
-// Successors returns the published heads that have come from a head, other than those of one writer.
+// Successors returns the published heads that continue a head, other than those of one writer.
 func (c *Client) Successors(ctx context.Context, h Head, except ID) ([]Published, error) {
 	heads, err := c.listHeads(ctx, h.Log)
 	if err != nil {
 		return nil, err
 	}
 	heads = slices.DeleteFunc(heads, func(l listed) bool { return l.ID == except || l.Commit <= h.Root.Commit })
-	all, err := c.readHeads(ctx, heads, nil)
-	return slices.DeleteFunc(all, func(p Published) bool { return !p.Root.Follows(h) }), err
+	if len(heads) == 0 {
+		return nil, nil
+	}
+	owners, err := c.listOwners(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all, err := c.readHeads(ctx, heads, owners)
+	return slices.DeleteFunc(all, func(p Published) bool { return !p.Continues(h) }), err
 }
 
-// Follows reports whether a root has come from a head, in the same branch.
-func (r *Root) Follows(h Head) bool { return r.descendsFrom(h.claim()) }
+// Continues reports whether a published root has come from a head, either in the same branch or as the owner.
+func (p Published) Continues(h Head) bool {
+	return p.Root.descendsFrom(h.claim()) || p.IsOwner && slices.ContainsFunc(p.Root.inherited, h.claim().isUpTo)
+}
 
 // TakeOver makes the branch of a head the owner of the archive. It withdraws the heads of the former owner that end
 // before the branch began, and returns the heads that stay.

@@ -42,6 +42,7 @@ type Root struct {
 	Origin Origin
 
 	ancestors  []Ref // the last claim of each earlier writer in the branch
+	inherited  []Ref // the same for the branches before
 	config     Ref
 	configHash ID
 	pages      []pageRef // by physical offset; the last one describes open
@@ -138,6 +139,7 @@ func (r *Root) code(c *codec) {
 		return
 	}
 	r.Origin.code(c)
+	codeList(c, &r.inherited, func(a, _ *Ref) { c.ref(a) })
 	for i := range r.pages {
 		c.numbers(&r.pages[i].hidden.objects, &r.pages[i].hidden.bytes)
 	}

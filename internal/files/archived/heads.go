@@ -11,11 +11,13 @@ import (
 	"github.com/warmlog/warmlog/archive"
 )
 
-// descendsFrom reports whether a root is the one that a claim names, or has come from it.
+// descendsFrom reports whether a root is the one that a claim names, or has come from it in its branch.
 func (r *Root) descendsFrom(claim Ref) bool {
-	covers := func(a Ref) bool { return a.ID == claim.ID && a.Commit >= claim.Commit }
-	return covers(r.claim()) || slices.ContainsFunc(r.ancestors, covers)
+	return claim.isUpTo(r.claim()) || slices.ContainsFunc(r.ancestors, claim.isUpTo)
 }
+
+// isUpTo reports whether a claim is another one, or an earlier one of the same writer.
+func (r Ref) isUpTo(claim Ref) bool { return r.ID == claim.ID && r.Commit <= claim.Commit }
 
 // Publish writes the copy of a root whose head the log has confirmed.
 func (c *Client) Publish(ctx context.Context, r *Root) error {

@@ -11,7 +11,8 @@ import (
 
 // The root that a head names can be missing. The master has deleted it if the head is that of an old backup, or of a
 // slave that has long been away. And a copy of a bucket may not have it yet. The nearest root of the same branch then
-// stands in for it. A root of another branch never does.
+// stands in for it. A root of another branch does so only if that has come from the head, has taken the archive over,
+// and the branch of the head is gone. Otherwise a take-over would make all earlier backups useless.
 
 // IsOf reports whether a root was loaded or written for a head.
 func (r *Root) IsOf(h Head) bool { return r.loadedFor == h }
@@ -50,20 +51,32 @@ func (r *Root) standFor(h Head) {
 
 func (c *Client) findDescendant(ctx context.Context, h Head) (*Root, error) {
 	all, err := c.headsOf(ctx, h.Log)
-	if i := slices.IndexFunc(all, func(p Published) bool { return p.Root.descendsFrom(h.claim()) }); i >= 0 {
-		states, err := c.statesOf(ctx, all[i], all)
-		if err != nil {
-			return nil, err
-		}
-		states = slices.DeleteFunc(states, func(l listed) bool { return l.Commit < h.Root.Commit })
-		isDescendant := func(r *Root) bool { return r.descendsFrom(h.claim()) }
-		nearest, _, err := c.firstState(ctx, all[i], states, isDescendant)
-		return cmp.Or(nearest, all[i].Root), err
+	descends := func(r *Root) bool { return r.descendsFrom(h.claim()) }
+	if i := slices.IndexFunc(all, func(p Published) bool { return descends(p.Root) }); i >= 0 {
+		return c.nearest(ctx, all[i], all, h, descends)
+	}
+	if i := slices.IndexFunc(all, func(p Published) bool { return p.Continues(h) }); i >= 0 {
+		r, err := c.nearest(ctx, all[i], all, h, anyState)
+		r.Origin, r.ancestors, r.inherited = Origin{Branch: h.Branch}, nil, nil // the head gets only the objects
+		return r, err
 	}
 	if err == nil || isCorrupt(err) {
 		err = c.CheckOwner(ctx, h.Log)
 	}
 	return nil, cmp.Or(err, fmt.Errorf("%s: %w", c.nameOf(h.key(rootFolder, h.Root)), ErrNoRoot))
+}
+
+// nearest returns the earliest state of a published head that fits and is not before h. all has the published heads.
+func (c *Client) nearest(
+	ctx context.Context, p Published, all []Published, h Head, fits func(*Root) bool,
+) (*Root, error) {
+	states, err := c.statesOf(ctx, p, all)
+	if err != nil {
+		return p.Root, err
+	}
+	states = slices.DeleteFunc(states, func(l listed) bool { return l.Commit < h.Root.Commit })
+	r, _, err := c.firstState(ctx, p, states, fits)
+	return cmp.Or(r, p.Root), err
 }
 
 // LoadEarlier is Load for a bucket that lacks the last changes. It returns the root of the last of some earlier heads

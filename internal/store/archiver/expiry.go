@@ -99,9 +99,10 @@ func (w *writer) reportReturn(ctx context.Context, messages int64, skips []archi
 	for _, s := range skips {
 		topics[s.Topic] = true
 	}
-	offsets, err := w.Retention.GroupOffsets(ctx, func(topic string) bool { return topics[topic] })
+	// A group whose offset is unknown is named, too. The program may not have opened its work queues yet.
+	offsets, _ := w.Retention.GroupOffsets(ctx, func(topic string) bool { return topics[topic] })
 	for _, s := range skips {
-		if offset, exists := offsets[s.Name][s.Group]; err != nil || exists && offset > s.From {
+		if offset, isKnown := offsets[s.Name][s.Group]; !isKnown || offset > s.From {
 			log.Warn("a group has skipped messages that have returned; reset it to the offset to deliver them",
 				"group", s.Group, "topic", s.Topic, "queue", s.ID, "offset", s.From, "messages", s.To-s.From)
 		}

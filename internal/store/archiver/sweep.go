@@ -30,12 +30,13 @@ type sweeper struct {
 	checked  *beginning // the last one for which checkAhead has succeeded
 	isAhead  bool
 	nextTime time.Time
+	outage   archived.Backoff
+	failed   time.Duration // the last pause after another failure
 }
 
 // sweepLoop deletes the objects that are no longer needed, until ctx ends.
 func (w *writer) sweepLoop(ctx context.Context) {
 	s := sweeper{writer: w, objects: w.client.NewSweeper(w.options.Grace)}
-	var backoff archived.Backoff
 	for wait := pollInterval; pause(ctx, wait, w.toSweep); {
 		own := w.published.Load()
 		if wait = pollInterval; !w.leads() {
@@ -46,12 +47,26 @@ func (w *writer) sweepLoop(ctx context.Context) {
 			err = s.sweepIfDue(ctx, own)
 		}
 		if w.noteOwn(ctx, sweeping, err); err != nil {
-			wait = backoff.Next()
-		} else if backoff = (archived.Backoff{}); own != nil && s.checked == w.began.Load() {
+			wait = s.pauseAfterFailure(ctx, own)
+			continue
+		}
+		if s.outage, s.failed = (archived.Backoff{}), 0; own != nil && s.checked == w.began.Load() {
 			wait = min(time.Until(s.nextTime), remedyInterval)
 		}
 	}
 }
+
+// pauseAfterFailure returns the time until the next attempt. That of an outage is short, so that the alert ends with
+// it. If the bucket works, each attempt may list all objects, so the pause grows up to the usual interval.
+func (s *sweeper) pauseAfterFailure(ctx context.Context, own *archived.Root) time.Duration {
+	if own == nil || s.client.Probe(ctx, own) != nil {
+		return s.outage.Next()
+	}
+	s.failed = min(max(2*s.failed, pollInterval), s.interval())
+	return s.failed
+}
+
+func (s *sweeper) interval() time.Duration { return max(s.options.Grace/sweepsPerGrace, pollInterval) }
 
 // checkBeginning finds out once whether the term has begun behind the archive.
 func (s *sweeper) checkBeginning(ctx context.Context) error {
@@ -90,7 +105,7 @@ func (s *sweeper) sweepIfDue(ctx context.Context, own *archived.Root) error {
 	if s.outdated.Store(swept.Outdated); err != nil {
 		return fmt.Errorf("delete unused objects: %w", err)
 	}
-	s.last, s.nextTime = swept, time.Now().Add(max(o.Grace/sweepsPerGrace, pollInterval))
+	s.last, s.nextTime = swept, time.Now().Add(s.interval())
 	swept.Missing = slices.DeleteFunc(swept.Missing, func(l archived.Lack) bool { return l.From < o.Log.Min() })
 	if s.last.Missing = nil; len(swept.Missing) > 0 || swept.LacksConfig {
 		s.swept.Store(&swept)
@@ -104,7 +119,7 @@ func (s *sweeper) report(own *archived.Root, members []sources.Member) {
 	h := s.options.Health
 	h.Update(health.ArchiveForked, "", s.describeBranches(own))
 	h.Update(health.ArchiveUnswept, "", s.describeUnswept(members))
-	isSuccessor := func(p archived.Published) bool { return p.Root.Follows(s.checked.head) }
+	isSuccessor := func(p archived.Published) bool { return p.Continues(s.checked.head) }
 	if s.isAhead && !slices.ContainsFunc(s.last.Others, isSuccessor) {
 		s.isAhead = false
 		h.Update(health.ArchiveAhead, "", nil)
