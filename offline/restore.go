@@ -111,7 +111,7 @@ func chooseState(
 	for _, other := range others {
 		if o.Head == "" && other.Root.HasNewerMessages(head.Root) {
 			const format = "%v has newer messages than %v, so it may have replaced that store: " +
-				"choose one with RestoreOptions.Head (--head), by its branch or its key"
+				"choose one with RestoreOptions.Head, by its branch or its key"
 			return head, nil, fmt.Errorf(format, other, head)
 		}
 	}

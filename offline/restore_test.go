@@ -180,7 +180,7 @@ func TestRestoreTakesTheOwnerUnlessAnotherBranchHasNewerMessages(t *testing.T) {
 
 	later := run(func(n *node.Node) { storetest.Append(t, n.Store(), "orders", 0, 10, 2) })
 	_, err := offline.RestoreArchive(t.Context(), archive.Dir(bucket), t.TempDir(), offline.RestoreOptions{})
-	if text := fmt.Sprint(err); !strings.Contains(text, later) || !strings.Contains(text, "--head") {
+	if text := fmt.Sprint(err); !strings.Contains(text, later) || !strings.Contains(text, "RestoreOptions.Head") {
 		t.Fatalf("beside newer messages: %v", err)
 	}
 	for head, want := range map[string]int64{later: 12, owner.Head: 10, owner.OtherHeads[0]: 0} {

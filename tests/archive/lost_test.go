@@ -81,7 +81,7 @@ func TestLostPageStopsOnlyItsOwnReaders(t *testing.T) {
 		must(t, r.Close())
 		putBack, first := r.losePage(1), r.keys("data/")[0]
 		r.open()
-		r.awaitCause(warmlog.ArchiveFailed, "catalog/pages/", "give-up")
+		r.awaitCause(warmlog.ArchiveFailed, "catalog/pages/", "GiveUpPages")
 
 		before := r.count("a", 0)
 		restored, err := offline.RestoreArchive(t.Context(), r.bucket, t.TempDir(), offline.RestoreOptions{})

@@ -16,7 +16,8 @@ import (
 
 // toolTerm matches RocketMQ's tool and file, a command of the tool warmlog, or a flag.
 var toolTerm = regexp.MustCompile(`mqadmin|[uU]pdateBrokerConfig|broker\.conf|(?:^|[\s('"])--[a-z][a-z-]*|` +
-	`\bwarmlog (?:append|backup|cat|cluster|diff|inspect|master|nameservice|repair|replicate|serve|trim|verify)\b`)
+	`\bwarmlog (?:append|archive|backup|cat|cluster|diff|inspect|master|nameservice|repair|replicate|serve|trim|` +
+	`verify)\b`)
 
 // brokerKey matches a key of broker.conf in a sentence. A key alone can be the name of a field in a file.
 var brokerKey = func() *regexp.Regexp {

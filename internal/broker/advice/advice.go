@@ -59,7 +59,16 @@ const (
 	rocketMQProtocol = "Options.Protocol = RocketMQ"
 )
 
-// goName matches those names, and how errors name an option: "Options.Init", or "Options.Users (--admin-file)".
+// archiveCalls replaces the calls that work on a whole archive. Each has one command.
+var archiveCalls = strings.NewReplacer(
+	"Store.TakeOverArchive", "'warmlog archive take-over'",
+	"offline.DropBranch", "'warmlog archive drop'",
+	"offline.GiveUpPages", "'warmlog archive give-up'",
+	"RestoreOptions.Head", "--head",
+)
+
+// goName matches the names that need more than a flag, and how errors name an option: "Options.Init", or
+// "Options.Users (--admin-file)".
 var goName = regexp.MustCompile(`\b(?:` + regexp.QuoteMeta(rocketMQProtocol) + `|` + regexp.QuoteMeta(setAcks) + `|` +
 	regexp.QuoteMeta(lowerAcks) + `|` + regexp.QuoteMeta(giveUpSource) + `|` + regexp.QuoteMeta(promote) + `|` +
 	acceptLoss + `)\b|` +
@@ -72,6 +81,7 @@ func ForBroker(text string) string {
 
 // ForCommand replaces the Go names in a text with what the operator of a command has. Other names stay.
 func ForCommand(text string, hasFlag func(name string) bool) string {
+	text = archiveCalls.Replace(text)
 	if !strings.Contains(text, "Options.") && !strings.Contains(text, acceptLoss) && !strings.Contains(text, "Node.") {
 		return text // a broker can refuse many requests a second, and the expression is slow
 	}

@@ -19,6 +19,7 @@ func TestGoNamesBecomeTheTermsOfAnOperator(t *testing.T) {
 		{"set Options.Archive, or Options.Archive.Abandon", "archive", "set --archive, or --archive abandon"},
 		{"Options.Archive.MaxAge is negative", "archive", "max-age in --archive is negative"},
 		{"set Options.Archive.Bucket", "dir", "set --archive of 'warmlog serve'"},
+		{"use offline.DropBranch, or RestoreOptions.Head", "dir", "use 'warmlog archive drop', or --head"},
 		{"see warmlog.Options.MaxBody.", "max-message-size", "see --max-message-size."},
 		{"set Options.AcceptLoss, or AcceptLoss", "accept-loss", "set --accept-loss, or --accept-loss"},
 	} {

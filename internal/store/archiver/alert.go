@@ -91,7 +91,7 @@ func (a *Archiver) checkPages(ctx context.Context) {
 	if err != nil {
 		// It is no corruption for the callers of the store, because no reader skips a message.
 		err = fmt.Errorf("readers wait for a page of the catalogue: %s; put it back, "+
-			"or give its messages up with 'warmlog archive give-up'", err.Error())
+			"or give its messages up with offline.GiveUpPages", err.Error())
 	}
 	a.note(paging, err)
 }

@@ -129,8 +129,7 @@ func (s *sweeper) report(own *archived.Root, members []sources.Member) {
 func (s *sweeper) describeBranches(own *archived.Root) error {
 	if !s.last.IsOwner {
 		const format = "this store writes the branch %v, which does not own the archive, so the objects that it has " +
-			"inherited stay; if it has replaced its original for good, use 'warmlog archive take-over' " +
-			"or Store.TakeOverArchive"
+			"inherited stay; if it has replaced its original for good, use Store.TakeOverArchive"
 		return fmt.Errorf(format, own.Branch)
 	}
 	var heads, branches []string
@@ -141,7 +140,7 @@ func (s *sweeper) describeBranches(own *archived.Root) error {
 		return nil
 	}
 	const format = "another copy of this log has published %s, in the branch %s, whose objects stay; " +
-		"use 'warmlog archive drop' once that copy and its messages are no longer needed"
+		"use offline.DropBranch once that copy and its messages are no longer needed"
 	return fmt.Errorf(format, strings.Join(heads, " and "), strings.Join(branches, " and "))
 }
 
