@@ -19,6 +19,7 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/testproc"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/node"
+	"github.com/warmlog/warmlog/offline"
 )
 
 const shortGrace = 20 * time.Second
@@ -207,6 +208,26 @@ func TestPromotedSlaveThatIsSlowToPublishHasAllMessages(t *testing.T) {
 		p.slave.bucket().Set(nil)
 		p.slave.writesBranch()
 		p.slave.reads(readByPull, 1, 0, filled)
+	})
+}
+
+// The replaced master has written last, and has the newer messages.
+func TestRestoreDoesNotTakeTheHeadOfAReplacedMaster(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		p := openArchived(t, graceful(shortGrace))
+		p.slave.cutOff()
+		p.master.reaches(p.slave, memnet.Fault{Cut: memnet.Reset})
+		p.slave.reaches(p.master, memnet.Fault{Cut: memnet.Reset})
+		p.slave.takeOver()
+		p.slave.writesBranch()
+		p.master.fill("lost", 10)
+		waitfor.Call(t, "the upload", p.master.Store().FlushArchive)
+		p.master.close()
+		time.Sleep(shortGrace)
+		_, err := offline.RestoreArchive(t.Context(), p.slave.bucket(), t.TempDir(), offline.RestoreOptions{})
+		if !strings.Contains(fmt.Sprint(err), "has newer messages") {
+			t.Errorf("the restore returns %v", err)
+		}
 	})
 }
 

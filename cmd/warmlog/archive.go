@@ -83,7 +83,7 @@ be the store that has replaced the owner, so it needs --force.`,
 	return cmd
 }
 
-// printHeads prints a line for each head, which ends with what has happened to it.
+// printHeads prints a line for each head, which ends with its fate.
 func (a *app) printHeads(fate string, all []archived.Published) error {
 	for _, p := range all {
 		if !a.json {

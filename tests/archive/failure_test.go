@@ -82,8 +82,10 @@ func TestAlertBeginsWhenAnOutageHasLastedAndEndsWithIt(t *testing.T) {
 		r := newRig(t, func(o *warmlog.Options) { o.Archive.Grace = 4 * time.Minute }).fill()
 		r.bucket.Set(buckettest.Down)
 		r.staysHealthy(9 * time.Second)
-		if time.Sleep(2 * time.Minute); r.cause(warmlog.ArchiveFailed) == nil { // a sweep was due, too
-			t.Error("the outage is not reported")
+		before := r.Stats().Archive.Requests
+		time.Sleep(2 * time.Minute) // a sweep is due, too
+		if requests := r.Stats().Archive.Requests - before; r.cause(warmlog.ArchiveFailed) == nil || requests > 120 {
+			t.Errorf("after %d requests the conditions are %v", requests, r.Stats().Conditions)
 		}
 		r.bucket.Set(nil)
 		time.Sleep(6 * time.Second)

@@ -48,6 +48,7 @@ type Client struct {
 	cursors cursors
 	lost    lostPages
 
+	isDown                                   atomic.Bool // no request was answered since one has failed for good
 	troubles                                 troubles
 	requests, failures, uploaded, downloaded atomic.Int64
 }

@@ -31,36 +31,53 @@ func (c *Client) Lacks(ctx context.Context, r *Root) ([]Lack, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.lacksAmong(ctx, r, objects)
+	found := c.newInventory(r, objects)
+	for i := range r.pages {
+		if _, err := found.page(ctx, i); err != nil && !isCorrupt(err) {
+			return nil, err
+		}
+	}
+	return found.lacks, nil
 }
 
-// lacksAmong is Lacks for a list of the bucket.
-func (c *Client) lacksAmong(ctx context.Context, r *Root, present []listed) (all []Lack, _ error) {
-	sizes := make(map[Ref]int64, len(present))
+// inventory compares the pages of a root with a list of the bucket.
+type inventory struct {
+	client  *Client
+	root    *Root
+	sizes   map[Ref]int64
+	lacks   []Lack
+	isInGap bool // the losses of an earlier page include those of the lost pages that follow it
+}
+
+func (c *Client) newInventory(r *Root, present []listed) *inventory {
+	v := &inventory{client: c, root: r, sizes: make(map[Ref]int64, len(present))}
 	for _, l := range present {
-		sizes[l.Ref] = l.size
+		v.sizes[l.Ref] = l.size
 	}
-	wasLost := false
-	for i, ref := range r.pages {
-		p, cause := c.page(ctx, r, i)
-		if cause == nil {
-			all, wasLost = append(all, r.missingIn(p, sizes)...), false
-			continue
-		} else if !isCorrupt(cause) {
-			return nil, cause
-		}
-		_, awaited := skipped(cause)
-		lack := Lack{Ref: ref.Ref, Key: r.key(pageFolder, ref.Ref).String(), From: r.pageBegin(i), To: ref.to}
-		lack.isAwaited, lack.isPage = awaited != nil, true
-		if !wasLost { // else the losses of the page before include those of this one
-			var err error
-			if lack.Losses, err = c.lossesIn(ctx, r, i); err != nil {
-				return nil, err
-			}
-		}
-		all, wasLost = append(all, lack), len(lack.Losses) > 0 || wasLost
+	return v
+}
+
+// page returns the next page of the root, and notes its lacks.
+func (v *inventory) page(ctx context.Context, i int) (*page, error) {
+	r := v.root
+	p, cause := v.client.page(ctx, r, i)
+	if cause == nil {
+		v.lacks, v.isInGap = append(v.lacks, r.missingIn(p, v.sizes)...), false
 	}
-	return all, nil
+	if !isCorrupt(cause) {
+		return p, cause
+	}
+	ref := r.pages[i]
+	_, awaited := skipped(cause)
+	lack := Lack{Ref: ref.Ref, Key: r.key(pageFolder, ref.Ref).String(), From: r.pageBegin(i), To: ref.to}
+	if lack.isAwaited, lack.isPage = awaited != nil, true; !v.isInGap {
+		var err error
+		if lack.Losses, err = v.client.lossesIn(ctx, r, i); err != nil {
+			return nil, err
+		}
+	}
+	v.lacks, v.isInGap = append(v.lacks, lack), v.isInGap || len(lack.Losses) > 0
+	return nil, cause
 }
 
 // missingIn returns the objects of a page that have messages, but not their size in the bucket.

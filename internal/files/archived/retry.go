@@ -51,7 +51,16 @@ func (c *Client) retry(ctx context.Context, patience time.Duration, attempt func
 	defer c.troubles.remove(&trouble)
 	for began := time.Now(); ; {
 		err := attempt()
-		if isFinal(err) || time.Since(began) >= patience || patience == briefly && isRefusal(err) {
+		if isFinal(err) {
+			c.isDown.Store(false)
+			return err
+		}
+		// During an outage the callers repeat their reads, with longer pauses.
+		if isHopeless := patience == briefly && (c.isDown.Load() || isRefusal(err)); isHopeless {
+			return err
+		}
+		if time.Since(began) >= patience {
+			c.isDown.Store(true)
 			return err
 		}
 		if c.troubles.note(&trouble, err); !wake.Pause(ctx, pause.Next()) {

@@ -13,8 +13,8 @@ import (
 // Swept is the result of a sweep.
 type Swept struct {
 	Standing
-	// Outdated is a commit after which the caller should write a new root, or 0. Either another master descends from
-	// the own root, and would replace it. Or unused objects of later commits stay until then.
+	// Outdated is a commit after which the caller should write a new root, or 0. Either another master of the
+	// branch has published a later one. Or unused objects of later commits stay until then.
 	Outdated int64
 	// Missing are the lacks of the own root, and LacksConfig is set if its tables are missing.
 	Missing     []Lack
@@ -74,6 +74,7 @@ type sweep struct {
 	branches   branches // the published ones
 	needed     map[Ref]bool
 	isComplete map[Ref]bool // the pages whose objects are all needed
+	inventory  *inventory   // of own, while that is marked
 	spared
 	Swept
 }
@@ -88,14 +89,14 @@ func (s *sweep) run(ctx context.Context, grace time.Duration) error {
 	if err := s.putMarker(ctx, clock); err != nil {
 		return err
 	}
-	if err := s.markHeads(ctx); err != nil {
+	if err := s.findHeads(ctx); err != nil {
 		return err
 	}
 	all, err := s.list(ctx, "", own.Log)
 	if err != nil {
 		return err
 	}
-	if s.Missing, err = s.lacksAmong(ctx, own, all); err != nil {
+	if err := s.markHeads(ctx, all); err != nil {
 		return err
 	}
 	s.LacksConfig = own.config != Ref{} && !slices.ContainsFunc(all, func(l listed) bool { return l.Ref == own.config })
@@ -135,8 +136,8 @@ func (c *Client) HasChanged(ctx context.Context, own *Root, since *Standing) (bo
 	return err == nil && (now.owner != since.owner || !slices.Equal(now.writers, since.writers)), err
 }
 
-// markHeads marks what the published roots need, and withdraws the ancestors of own.
-func (s *sweep) markHeads(ctx context.Context) error {
+// findHeads reads the other published roots, and withdraws the ancestors of own.
+func (s *sweep) findHeads(ctx context.Context) error {
 	own := s.own
 	standing, others, owned, err := s.survey(ctx, own)
 	if err != nil {
@@ -157,21 +158,28 @@ func (s *sweep) markHeads(ctx context.Context) error {
 	}
 	s.Standing, s.branches = standing, branchesOf(standing.Others)
 	s.branches[own.Branch] = true
-	if err := s.mark(ctx, own, asOwn); err != nil {
-		return err
-	}
 	for _, other := range s.Others {
-		if err := s.markOther(ctx, other.Root); err != nil {
-			return err
+		// A successor would withdraw own. And of two heads of a branch, a restore takes the last written one.
+		isLater := len(owned) > 0 && other.Modified.After(owned[0].modified)
+		if other.Root.descendsFrom(own.claim()) || other.Root.Branch == own.Branch && isLater {
+			s.Outdated = own.Root.Commit
 		}
 	}
 	return nil
 }
 
-func (s *sweep) markOther(ctx context.Context, other *Root) error {
-	if other.descendsFrom(s.own.claim()) {
-		s.Outdated = s.own.Root.Commit
+// markHeads marks what the published roots need. all has the objects in the bucket.
+func (s *sweep) markHeads(ctx context.Context, all []listed) error {
+	s.inventory = s.newInventory(s.own, all)
+	err := s.mark(ctx, s.own, asOwn)
+	s.Missing, s.inventory = s.inventory.lacks, nil
+	for i := 0; i < len(s.Others) && err == nil; i++ {
+		err = s.markOther(ctx, s.Others[i].Root)
 	}
+	return err
+}
+
+func (s *sweep) markOther(ctx context.Context, other *Root) error {
 	return s.mark(ctx, other, asPublished)
 }
 
@@ -193,7 +201,13 @@ func (s *sweep) mark(ctx context.Context, r *Root, as role) error {
 			continue
 		}
 		s.needed[ref.Ref], s.isComplete[ref.Ref] = true, as != asPast
-		p, err := s.page(ctx, r, i)
+		var p *page
+		var err error
+		if as == asOwn {
+			p, err = s.inventory.page(ctx, i)
+		} else {
+			p, err = s.page(ctx, r, i)
+		}
 		if isCorrupt(err) {
 			s.unlisted = append(s.unlisted, extent{r.pageBegin(i), ref.to})
 			continue
