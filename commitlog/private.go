@@ -52,3 +52,16 @@ func (p privateRecord) SetExpectation(e *generation.Expectation) { p.r.expected 
 
 // SetEffect makes Append call e once the record has its offsets.
 func (p privateRecord) SetEffect(e generation.Effect) { p.r.effect = e }
+
+// privateScanner has the methods of a [Scanner] that only this module calls.
+type privateScanner struct{ s *Scanner }
+
+//lint:ignore U1000 package private uses it
+type scannerAccess = private.Access[*Scanner, privateScanner]
+
+func (privateScanner) Wrap(s *Scanner) privateScanner { return privateScanner{s} }
+
+// ExpectEnd tells the scanner that its caller will probably stop with the record that reaches a physical offset. The
+// scanner reads up to there in large blocks, and begins with small ones again after it. Otherwise its blocks double, so
+// a caller that stops after 1 MiB has read 2 MiB.
+func (p privateScanner) ExpectEnd(physical int64) { p.s.stopAt = physical }

@@ -28,6 +28,8 @@ const (
 //	for s.Next() { use(s.View(), s.Pos()) }
 //	if err := s.Err(); err != nil { … } // nil: it reached to
 type Scanner struct {
+	scannerAccess
+
 	log    *Log
 	verify bool  // checksums
 	pos    int64 // of the next record or blank
@@ -45,6 +47,7 @@ type Scanner struct {
 	scanned int64 // bytes of all reads
 	swap    func(used []byte) []byte
 	dropTo  int64 // see DropBehind
+	stopAt  int64 // see privateScanner.ExpectEnd
 }
 
 // Scan returns a scanner from the beginning of a record up to a physical offset, which may lie above the high
@@ -231,11 +234,15 @@ func (s *Scanner) fill(n int) ([]byte, error) {
 		s.buf = s.swap(s.buf)
 	}
 	block := int64(s.block)
+	if buffered := s.pos + int64(len(left)); buffered < s.stopAt {
+		block = min(s.stopAt-s.pos, maxBlock)
+	} else {
+		s.block = min(2*s.block, maxBlock)
+	}
 	if s.pos < s.to { // a search for the next valid record continues after the range
 		block = min(block, max(s.to-s.pos, minBlock))
 	}
 	want := int(min(max(int64(n), block), s.seg.End()-s.pos))
-	s.block = min(2*s.block, maxBlock)
 	if cap(s.buf) < want {
 		s.buf = make([]byte, want)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/files/archived"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/record"
@@ -256,7 +257,9 @@ func (w *writer) scan(ctx context.Context, d *archived.Draft, to int64) (isRegul
 		}
 		return nil
 	}
-	err = o.Records.Read(ctx, b.From, to, each, func(c *message.CorruptionError, from, to int64) error {
+	scanner := o.Records.Log.Scan(b.From, to, true)
+	private.Of(scanner).ExpectEnd(b.From + size)
+	err = o.Records.ReadWith(ctx, scanner, to, each, func(c *message.CorruptionError, from, to int64) error {
 		isRegular = false
 		return o.Records.FailUnreadable(c, from, to)
 	})

@@ -1,0 +1,37 @@
+package archive_test
+
+import (
+	"testing"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
+)
+
+// An upload that lags reads the log from the disk, and takes that bandwidth from appends and replays.
+func TestUploadReadsTheLogOnce(t *testing.T) {
+	const objects, objectSize, largeBody = 8, 1 << 20, 4000
+	r := newRig(t, func(o *warmlog.Options) {
+		o.SegmentSize, o.QueueFileSize, o.ReadAheadBytes = 16*objectSize, 0, 32*objectSize
+		o.Retention, o.Archive = warmlog.Retention{}, warmlog.Archive{}
+	})
+	var logBytes int64
+	for i := int64(0); logBytes < objects*objectSize; i++ {
+		at, err := r.Append(t.Context(), storetest.Message("t", 0, i, largeBody))
+		must(t, err)
+		logBytes += int64(at.Size)
+	}
+	must(t, r.Close())
+
+	r.options.Archive.Bucket = r.bucket
+	cost := storetest.Cost(t, func() {
+		r.open()
+		waitfor.Call(t, "the upload", r.FlushArchive)
+	})
+	if paths, _ := r.bucket.Files(t, "data/"); len(paths) < objects {
+		t.Fatalf("the log is in %d objects, want at least %d", len(paths), objects)
+	}
+	if cost.Bytes > logBytes*3/2 { // the store reads other files, too
+		t.Errorf("the upload of %d bytes has read %d", logBytes, cost.Bytes)
+	}
+}
