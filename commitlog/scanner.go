@@ -28,6 +28,7 @@ const (
 //	for s.Next() { use(s.View(), s.Pos()) }
 //	if err := s.Err(); err != nil { … } // nil: it reached to
 type Scanner struct {
+	//lint:ignore U1000 package private uses it
 	scannerAccess
 
 	log    *Log
