@@ -92,6 +92,9 @@ func (r *run) fittingDrills() []drill {
 
 func (r *run) drill() {
 	fitting := r.fittingDrills()
+	if len(fitting) == 0 && *onlyDrill != "" {
+		r.finish("")
+	}
 	if len(fitting) == 0 {
 		r.abort("aim", "the options of this seed no longer allow the drill %s: choose another one in aims", r.aim)
 	}

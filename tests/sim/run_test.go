@@ -3,6 +3,7 @@
 package sim_test
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"runtime"
@@ -93,7 +94,7 @@ func newRun(seed uint64) *run {
 		config: newConfig(plan).withSize(sizeOf(seed)), history: newHistory(), plan: plan, ctx: context.Background(),
 		network: memnet.New(latency), leases: memlease.NewServer(),
 		born: map[string]time.Time{}, mayRepeat: map[string]bool{}, wasRetried: map[string]bool{},
-		limits: limits{own: map[*machine]warmlog.Retention{}}, aim: aims[seed],
+		limits: limits{own: map[*machine]warmlog.Retention{}}, aim: cmp.Or(*onlyDrill, aims[seed]),
 	}
 	if seed%archiveEvery == 0 && !isOmitted("archive") {
 		r.config = r.withArchive(plan)

@@ -31,6 +31,7 @@ import (
 var (
 	firstSeed = flag.Uint64("sim.seed", 0, "run only this seed, or begin with it")
 	seedCount = flag.Int("sim.seeds", 0, "the number of seeds")
+	onlyDrill = flag.String("sim.drill", "", "the drill of all rounds, for the seeds whose options allow it")
 )
 
 const (
@@ -111,7 +112,7 @@ func (s simulator) run(ctx context.Context, seed uint64) result {
 	ctx, cancel := context.WithTimeout(ctx, seedLimit)
 	defer cancel()
 	c := exec.CommandContext(ctx, s.program, "-test.run=^TestOneSeed$", fmt.Sprint("-sim.seed=", seed),
-		"-sim.without="+*without, fmt.Sprint("-sim.trace=", *trace))
+		"-sim.without="+*without, "-sim.drill="+*onlyDrill, fmt.Sprint("-sim.trace=", *trace))
 	// The collector would change the order of goroutines, and so would a signal that preempts one.
 	c.Env = append([]string{"GOMAXPROCS=1", "GOGC=off", "GODEBUG=asyncpreemptoff=1", "TZ=UTC"}, s.env...)
 	c.Cancel = func() error { return c.Process.Signal(syscall.SIGQUIT) } // it prints its stacks
@@ -154,6 +155,9 @@ func (r result) failure() string {
 	command := fmt.Sprint("go test ./tests/sim -run TestSeeds$ -sim.seed ", r.seed)
 	if *without != "" {
 		command += " -sim.without " + *without
+	}
+	if *onlyDrill != "" {
+		command += " -sim.drill " + *onlyDrill
 	}
 	return fmt.Sprintf("seed %d breaks the rule %q. To repeat it: %s\nAdd -sim.trace for all requests and logs.\n%s",
 		r.seed, r.Broken, command, r.report)
