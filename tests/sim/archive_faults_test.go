@@ -4,6 +4,7 @@ package sim_test
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -88,6 +89,35 @@ func drillTwoMasters(r *run, master, slave *machine) {
 	}
 	time.Sleep(r.archive.Grace + r.upTo(2*r.archive.Grace))
 	r.archive.checkHeads()
+}
+
+// drillLateSuccessor cuts a slave off for longer than Grace, and then lets the master rewrite an object. The slave is
+// promoted, and reads a catalogue with the original. It publishes its head only after the master has swept.
+func drillLateSuccessor(r *run, master, slave *machine) {
+	a, t := r.archive, r.topics[0]
+	t.flood()
+	r.await(r.onlyLeader, goal{name: "flushes", check: flushArchive})
+	b, err := t.boundsAt(master.serving.Store(), 0)
+	check(err)
+	r.awaitCopies()
+	r.weaken(r.round.began, "a slave is promoted while it is cut off")
+	r.round.hasLostMaster = true
+	slave.setPaths(memnet.Fault{Cut: memnet.Reset})
+	goAlone := func(ctx context.Context, p *process) error { return p.SetAcks(ctx, 0) }
+	if r.nodes == 2 {
+		_ = master.command("SetAcks 0", goAlone)
+	}
+	time.Sleep(a.Grace + r.upTo(a.Grace/2)) // an object is not rewritten earlier
+	_ = master.command("trim", func(ctx context.Context, p *process) error {
+		return errors.Join(t.trim(ctx, p, place{0, min(b.first+1, b.end)}), p.Store().FlushArchive(ctx))
+	})
+	r.setBucketFault(pick(r.plan, bucketReadOnly, bucketNoHeads), slave)
+	_ = slave.command("forced promotion", func(ctx context.Context, p *process) error { return p.Promote(ctx, true) })
+	_ = slave.command("SetAcks 0", goAlone)
+	time.Sleep(a.Grace + a.Grace/2 + r.upTo(a.Grace/2))
+	r.setBucketFault(bucketWorks, slave)
+	_ = slave.command("flush", func(ctx context.Context, p *process) error { return p.Store().FlushArchive(ctx) })
+	a.checkHeads()
 }
 
 // drillCorruptUpload corrupts a message at the master before its upload. The archive must get that of a slave.

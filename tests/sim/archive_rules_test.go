@@ -44,21 +44,40 @@ func (a *archiving) checkHeads() {
 	s := a.snapshot()
 	defer s.Close()
 	for _, head := range s.heads {
-		a.r.judges("keeps-objects", false)
+		excused := a.removedByRival(s, head)
+		a.r.judges("keeps-objects", len(excused) > 0)
 		for err := range s.Verify(a.r.ctx, head.Root) {
-			a.r.fail(violation{rule: "keeps-objects", text: fmt.Sprintf("%s: %v", head.Key, err)})
-			a.putBack(err)
+			if !slices.ContainsFunc(excused, func(key string) bool { return strings.Contains(err.Error(), key) }) {
+				a.r.abort("keeps-objects", "%s: %v", head.Key, err)
+			}
 		}
 	}
 }
 
-// putBack restores the object that an error names, after a known fault has deleted it. So the other rules still hold.
-func (a *archiving) putBack(missing error) {
-	for key, o := range a.swept {
-		if strings.Contains(missing.Error(), key) {
-			a.objects[key] = o
+// removedByRival returns the keys of the objects that a head may lack. A master that was promoted while it was cut off
+// does not know the last removals, and an object without a message waits for no node. So the other master may have
+// deleted such an object before this head was published.
+func (a *archiving) removedByRival(s snapshot, head archived.Published) (keys []string) {
+	lacks, err := s.Lacks(a.r.ctx, head.Root)
+	check(err)
+	for _, l := range lacks {
+		u := a.uploads[l.Key]
+		if u == nil || u.deleter == nil || u.deleter.machine == a.uploads[head.Key].writer.machine {
+			continue
+		}
+		isUnseen := u.deleted.Before(head.Modified) && a.r.mayLose(u.deleted)
+		if isUnseen && !slices.ContainsFunc(l.Losses, a.mustKeep) {
+			keys = append(keys, l.Key)
 		}
 	}
+	return keys
+}
+
+// mustKeep reports whether no trim, deletion or age explains the removal of the last of some messages.
+func (a *archiving) mustKeep(l archived.Loss) bool {
+	return slices.ContainsFunc(a.r.topics, func(t *topic) bool {
+		return t.name == l.Topic && !t.trimsConsumed && !t.mayBeGone(place{l.ID, l.To - 1})
+	})
 }
 
 // settle checks the archive at the end of a round.
@@ -113,7 +132,7 @@ func (r *run) hasShrunk(p *process) error {
 
 // hasPublished returns an error unless the bucket has one head, with the queues of the master.
 func (a *archiving) hasPublished(p *process) error {
-	a.deleteForks(p)
+	a.endForks(p)
 	s := a.snapshot()
 	defer s.Close()
 	if len(s.heads) > 1 {
@@ -140,7 +159,7 @@ func (a *archiving) hasPublished(p *process) error {
 
 // hasSwept returns an error while the bucket has a removed message, or an object that the head does not need.
 func (a *archiving) hasSwept(p *process) error {
-	a.deleteForks(p)
+	a.endForks(p)
 	s := a.snapshot()
 	defer s.Close()
 	root, counts := s.heads[0].Root, map[string]int64{}
@@ -148,7 +167,8 @@ func (a *archiving) hasSwept(p *process) error {
 		counts[path.Dir(key)]++
 	}
 	const fewRoots = 8 // ages change the catalogue of an idle log, too
-	hasOldStates := counts["heads"] > 1 || counts["config"] > 1 || counts["catalog/roots"] > fewRoots
+	hasOldStates := max(counts["heads"], counts["config"]) > 1 ||
+		max(counts["catalog/roots"], counts["clock"]) > fewRoots
 	if counts["data"] != root.Objects || hasOldStates {
 		return fmt.Errorf("the head has %d objects, and the bucket %v", root.Objects, counts)
 	}
@@ -182,7 +202,8 @@ func (a *archiving) checkRestore() {
 	defer s.Close()
 	defer func() { check(os.RemoveAll(dir)) }()
 	o := r.machines[0].storeOptions()
-	o.Archive.Bucket = s.objects
+	// Another age would bring expired messages back, and retention would let further ones expire.
+	o.Archive.Bucket, o.Archive.MaxAge, o.PauseRetention = s.objects, a.MaxAge, true
 	_, err := offline.RestoreArchive(r.ctx, s.objects, dir, offline.RestoreOptions{QueueFileSize: o.QueueFileSize})
 	if err != nil {
 		r.abort("restores", "%v", err)
@@ -207,25 +228,6 @@ func (a *archiving) checkRestore() {
 				if id, ok := t.safe(m.place); ok && id != m.id {
 					t.fail("restores", "%v had %s, and now has %s", m.place, id, m.id)
 				}
-			}
-		}
-	}
-}
-
-// deleteForks does what the condition archive-forked tells an operator. Only a weakened group may have a fork.
-func (a *archiving) deleteForks(p *process) {
-	for _, c := range p.Store().Stats().Conditions {
-		if c.Name != warmlog.ArchiveForked {
-			continue
-		}
-		if len(a.r.weak) == 0 {
-			a.r.abort("no-fork", "%s: %v", p.name, c.Err)
-		}
-		for _, key := range sortedKeys(a.objects) {
-			if strings.Contains(c.Err.Error(), key) {
-				a.checkHeads()
-				a.r.note("%s: the operator deletes the fork %s", p.name, key)
-				delete(a.objects, key)
 			}
 		}
 	}

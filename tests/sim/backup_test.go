@@ -105,7 +105,13 @@ func (m *machine) restoreBackup() {
 		m.free()
 		m.isForgotten = true // the backup can have messages that the node has deleted since
 		m.wipe()
-		check(os.CopyFS(m.dir, os.DirFS(m.backup)))
-		m.syncAll()
+		m.copyFrom(m.backup)
 	})
+}
+
+// copyFrom gives a stopped machine without a store a copy of the files in a directory.
+func (m *machine) copyFrom(dir string) {
+	check(os.CopyFS(m.dir, os.DirFS(dir)))
+	m.syncAll()
+	m.wasCopied = true
 }

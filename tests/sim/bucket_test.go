@@ -10,14 +10,12 @@ import (
 	"iter"
 	"maps"
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"testing/iotest"
 	"time"
 
 	"github.com/warmlog/warmlog/archive"
 	"github.com/warmlog/warmlog/internal/base/wake"
-	"github.com/warmlog/warmlog/node"
 )
 
 // bucket is an [archive.Bucket] in memory that answers at once. Its clock is right.
@@ -73,7 +71,15 @@ const (
 	// These strike only some requests, so that a node gets to each of its steps.
 	bucketLossy bucketFault = "loses answers"
 	bucketLate  bucketFault = "applies requests after their errors"
+	// These make a master slow to publish the catalogue that it has read.
+	bucketReadOnly bucketFault = "fails all uploads"
+	bucketNoHeads  bucketFault = "fails the uploads of heads"
 )
+
+// refuses reports whether the fault lets the upload of a key fail, although the bucket answers.
+func (f bucketFault) refuses(key string) bool {
+	return f == bucketReadOnly || f == bucketNoHeads && isHead(key)
+}
 
 // maxLateness is the time within which a request takes effect, if it ever does.
 const maxLateness = 4 * time.Second
@@ -84,8 +90,6 @@ var errBucket = errors.New("the connection to the bucket is broken")
 type bucketPath struct {
 	bucket
 	p *process
-	// seesFork is set if the last list of the heads of the log has had several writers.
-	seesFork *bool
 }
 
 // send delivers a request. One that is on its way arrives even if the process dies.
@@ -122,51 +126,29 @@ func (b bucketPath) send(ctx context.Context, apply func() error) error {
 	}
 }
 
-// noteChange logs a change of an object, which must not be a foreign one.
-func (b bucketPath) noteChange(verb, key string) {
-	b.p.r.log("%s %s %s", b.p.name, verb, key)
-	if _, isForeign := b.p.r.archive.foreign[key]; isForeign {
-		b.p.r.abort("spares-foreign", "%s %s %s", b.p.name, verb, key)
-	}
-}
-
 func (b bucketPath) Put(ctx context.Context, key string, data []byte) error {
-	return b.send(ctx, func() error {
-		b.noteChange("puts", key)
+	if b.p.isDead || b.p.bucketFault.refuses(key) {
+		wake.Pause(ctx, latency)
+		return errBucket
+	}
+	u := b.p.r.archive.beginUpload(b.p, key)
+	err := b.send(ctx, func() error {
+		b.p.r.log("%s puts %s", b.p.name, key)
 		if old, exists := b.bucket[key]; exists && !bytes.Equal(old.data, data) {
 			b.p.r.abort("immutable", "%s changes the bytes of %s", b.p.name, key)
 		}
 		return b.bucket.Put(ctx, key, data)
 	})
+	u.isConfirmed = u.isConfirmed || err == nil
+	return err
 }
 
 func (b bucketPath) Delete(ctx context.Context, key string) error {
 	return b.send(ctx, func() error {
-		b.noteChange("deletes", key)
-		isOld := time.Since(b.bucket[key].modified) > b.p.r.archive.Grace
-		if isOld && !*b.seesFork && b.p.hasRival() {
-			b.p.r.archive.sweptBlindly = append(b.p.r.archive.sweptBlindly, key)
-			b.p.r.archive.swept[key] = b.bucket[key]
-		}
+		b.p.r.log("%s deletes %s", b.p.name, key)
+		b.p.r.archive.noteDeletion(b.p, key)
 		return b.bucket.Delete(ctx, key)
 	})
-}
-
-// hasRival reports whether another node is a master, too, or has replaced this one.
-func (p *process) hasRival() bool {
-	isMaster := func(m *machine) bool { return m.process != nil && m.process.state.Role == node.Master }
-	return p.state.Epoch < p.r.lastEpoch || slices.ContainsFunc(p.r.except(p.machine), isMaster)
-}
-
-// hasSeveralWriters reports whether the heads of the log differ in the last part of their keys.
-func (a *archiving) hasSeveralWriters(keys []string) bool {
-	var writers []string
-	for _, key := range keys {
-		if _, isForeign := a.foreign[key]; !isForeign && strings.HasPrefix(key, "heads/") {
-			writers = append(writers, key[strings.LastIndex(key, "-"):])
-		}
-	}
-	return len(slices.Compact(writers)) > 1
 }
 
 func (b bucketPath) Get(ctx context.Context, key string, offset, length int64) (io.ReadCloser, error) {
@@ -191,11 +173,7 @@ func (b bucketPath) List(ctx context.Context, prefix string) iter.Seq2[archive.O
 		for last, hasMore := "", true; hasMore; {
 			part := bucket{}
 			err := b.send(ctx, func() error {
-				keys := sortedKeys(b.bucket)
-				if prefix == "heads/" {
-					*b.seesFork = b.p.r.archive.hasSeveralWriters(keys)
-				}
-				for _, key := range keys {
+				for _, key := range sortedKeys(b.bucket) {
 					if key > last && strings.HasPrefix(key, prefix) && len(part) < pageSize {
 						part[key], last = b.bucket[key], key
 					}

@@ -67,6 +67,7 @@ var drills = []drill{
 	{"bad-bucket", drillBadBucket, (*run).hasArchive},
 	{"full-in-outage", drillFullInOutage, func(r *run) bool { return r.hasArchive() && r.segment < largeSegment }},
 	{"two-masters", drillTwoMasters, func(r *run) bool { return r.hasArchive() && !r.hasLease() }},
+	{"late-successor", drillLateSuccessor, func(r *run) bool { return r.hasArchive() && !r.hasLease() }},
 	{"corrupt-upload", drillCorruptUpload, (*run).hasArchive},
 	{"absent-slaves", drillAbsentSlaves, func(r *run) bool { return !r.limits.isSet && !r.hasVoters }},
 	{"absent-journal", drillAbsentJournal, (*run).hasLoneTimers},

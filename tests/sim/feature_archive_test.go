@@ -26,11 +26,8 @@ type archiving struct {
 	warmlog.Archive // without Bucket
 	r               *run
 	objects         bucket
-	foreign         bucket // those of another log or program
-	// sweptBlindly are the keys that one of two masters has deleted after Grace, before it saw the other's head.
-	// swept has their objects.
-	sweptBlindly []string
-	swept        bucket
+	foreign         bucket             // those of another log or program
+	uploads         map[string]*upload // by key, also after the deletion of the object
 }
 
 // withArchive adds the archive to a configuration. It replaces the feature limits.
@@ -48,7 +45,7 @@ func (c config) withArchive(plan *rand.Rand) config {
 
 // addArchive gives the nodes a bucket and small limits. Readers must get all messages, as if there were no limits.
 func addArchive(r *run) {
-	a := &archiving{r: r, objects: bucket{}, foreign: bucket{}, swept: bucket{}}
+	a := &archiving{r: r, objects: bucket{}, foreign: bucket{}, uploads: map[string]*upload{}}
 	a.MaxDelay, a.Grace = pick(r.plan, 2*time.Second, 8*time.Second), pick(r.plan, 2*maxLateness, 4*maxLateness)
 	a.MaxAge, a.DeleteUnarchived = pick(r.plan, 0, 0, 0, 0, 40*time.Second), r.plan.IntN(5) == 0
 	r.note("the archive has %+v", a.Archive)
@@ -62,7 +59,7 @@ func addArchive(r *run) {
 	}
 	r.configure(func(m *machine, o *node.Options) {
 		o.Store.Archive = a.Archive
-		o.Store.Archive.Bucket = bucketPath{a.objects, m.process, new(bool)}
+		o.Store.Archive.Bucket = bucketPath{a.objects, m.process}
 	})
 	r.prepare(a.addForeign)
 	r.operation(4*time.Second, func() { oneOf(r.topics...).replay() })

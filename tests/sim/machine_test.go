@@ -52,6 +52,7 @@ type machine struct {
 	isForgotten bool
 	// isRebuilt is set once it has lost its log or has started over, so that it has copied the log of another node.
 	isRebuilt bool
+	wasCopied bool    // it has had a copy of the files of a store
 	reign     *reign  // nil unless it is a master
 	stages    []stage // of its log, the oldest first
 

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"os"
 	"slices"
 	"time"
 
@@ -81,8 +80,7 @@ func drillSwappedRoles(r *run, master, slave *machine) {
 	m.isForgotten = true
 	if m.backup != "" && r.plan.IntN(2) == 0 {
 		r.note("%s is restored from its backup", m.name)
-		check(os.CopyFS(m.dir, os.DirFS(m.backup)))
-		m.syncAll()
+		m.copyFrom(m.backup)
 	}
 	m.start()
 	r.await(r.onlyLeader, goal{name: "named-leads", check: func(p *process) error {

@@ -165,7 +165,7 @@ func hasSynced(p *process) error {
 func (r *run) hasNoFault(p *process) error {
 	r.archiveLosses(p)
 	if r.hasArchive() {
-		r.archive.deleteForks(p)
+		r.archive.endForks(p)
 	}
 	s := p.Status()
 	var all []error

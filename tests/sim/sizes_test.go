@@ -32,7 +32,7 @@ var (
 	pairDrills = []string{
 		"calm", "lost-partner", "replaced-partner", "moved-nodes", "swapped-roles", "slow-slave", "no-etcd",
 		"long-full-disk", "long-backlog", "clock-steps", "corrupt-record", "bad-bucket", "two-masters",
-		"corrupt-upload", "overtaken-consumers",
+		"corrupt-upload", "overtaken-consumers", "late-successor",
 	}
 	// In these drills one node is away, and the other one must accept messages.
 	pairDrillsWithoutAcks = []string{"planned", "rolling-restart", "lost-master", "lost-files", "absent-slave"}
