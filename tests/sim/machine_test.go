@@ -143,6 +143,14 @@ func (p *process) options() node.Options {
 	return o
 }
 
+// aloneWith returns the options of a node outside the group. Its files may name other nodes, which it must not look for
+// on the real network, so it gets an empty one.
+func aloneWith(store warmlog.Options, logger *slog.Logger) node.Options {
+	o := node.Options{Store: store, Logger: logger}
+	network.Set(&o.Replication, memnet.New(latency).Process(netip.AddrFrom4([4]byte{10, 0, 2, 1})))
+	return o
+}
+
 func (p *process) logger() *slog.Logger {
 	return slog.New(slog.NewTextHandler(&p.r.trace, &slog.HandlerOptions{ReplaceAttr: p.readLog})).With("node", p.name)
 }

@@ -87,9 +87,10 @@ func newSimulator(t *testing.T, changed map[string]string) simulator {
 	return simulator{program: program}
 }
 
-// ownMounts lets a process mount file systems that end with it.
+// ownMounts lets a process mount file systems that end with it. It also gets an empty network, so that a node which
+// lacks the one in memory by mistake reaches no real host.
 func ownMounts() *syscall.SysProcAttr {
-	a := &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
+	a := &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNS | syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
 	if os.Geteuid() != 0 {
 		a.Cloneflags |= syscall.CLONE_NEWUSER
 		a.UidMappings = []syscall.SysProcIDMap{{HostID: os.Geteuid(), Size: 1}}
