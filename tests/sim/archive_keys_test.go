@@ -3,8 +3,9 @@
 package sim_test
 
 import (
+	"bytes"
+	"slices"
 	"strings"
-	"time"
 )
 
 // These rules judge each request that changes the bucket.
@@ -12,9 +13,8 @@ import (
 // upload is what has happened to a key.
 type upload struct {
 	writer      *process // the first one that has tried to write it
+	epoch       int64    // of that writer
 	isConfirmed bool     // a writer has got the answer, so it has no reason to repeat the request
-	deleter     *process // nil until it is deleted
-	deleted     time.Time
 }
 
 func isHead(key string) bool { return strings.HasPrefix(key, "heads/") }
@@ -23,7 +23,7 @@ func isHead(key string) bool { return strings.HasPrefix(key, "heads/") }
 // failed request may be repeated.
 func (a *archiving) beginUpload(p *process, key string) *upload {
 	if a.uploads[key] == nil {
-		a.uploads[key] = &upload{writer: p}
+		a.uploads[key] = &upload{writer: p, epoch: p.state.Epoch}
 	}
 	a.checkAccess(p, "writes", key)
 	u := a.uploads[key]
@@ -33,13 +33,17 @@ func (a *archiving) beginUpload(p *process, key string) *upload {
 	return u
 }
 
-// noteDeletion checks that a process may delete a key.
-func (a *archiving) noteDeletion(p *process, key string) {
-	a.checkAccess(p, "deletes", key)
-	if u := a.uploads[key]; u != nil && u.deleter == nil {
-		u.deleter, u.deleted = p, time.Now()
+// noteArrival notes an upload that takes effect.
+func (a *archiving) noteArrival(p *process, key string, data []byte) {
+	a.r.log("%s puts %s", p.name, key)
+	if old, exists := a.objects[key]; exists && !bytes.Equal(old.data, data) {
+		a.r.abort("immutable", "%s changes the bytes of %s", p.name, key)
 	}
-	a.noteWithdrawal(key)
+	if isHead(key) {
+		a.publishedIn[p.machine] = p.state.Epoch
+	} else if strings.HasPrefix(key, "catalog/roots/") {
+		a.roots[key] = object{data: data}
+	}
 }
 
 // noteWithdrawal allows a master to publish a head again that is deleted.
@@ -49,9 +53,13 @@ func (a *archiving) noteWithdrawal(key string) {
 	}
 }
 
-// checkAccess checks that a process does not change a foreign object.
+// checkAccess checks that a process does not change a foreign object, and that a copy changes only its own ones.
 func (a *archiving) checkAccess(p *process, verb, key string) {
 	if _, isForeign := a.foreign[key]; isForeign {
 		a.r.abort("spares-foreign", "%s %s %s", p.name, verb, key)
+	}
+	isCopy := !slices.Contains(a.r.machines, p.machine)
+	if u := a.uploads[key]; isCopy && (u == nil || u.writer.machine != p.machine) {
+		a.r.abort("spares-original", "the copy %s %s", verb, key)
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/archived"
@@ -26,11 +25,17 @@ type snapshot struct {
 	heads   []archived.Published
 }
 
-func (a *archiving) snapshot() snapshot {
-	s := snapshot{objects: maps.Clone(a.objects)}
+// ownObjects returns a copy of the bucket without the foreign objects.
+func (a *archiving) ownObjects() bucket {
+	own := maps.Clone(a.objects)
 	for key := range a.foreign {
-		delete(s.objects, key)
+		delete(own, key)
 	}
+	return own
+}
+
+func (a *archiving) snapshot() snapshot {
+	s := snapshot{objects: a.ownObjects()}
 	s.Client = archived.NewClient(s.objects, 1<<20)
 	var err error
 	if s.heads, err = s.Heads(a.r.ctx); err != nil || len(s.heads) == 0 {
@@ -44,40 +49,11 @@ func (a *archiving) checkHeads() {
 	s := a.snapshot()
 	defer s.Close()
 	for _, head := range s.heads {
-		excused := a.removedByRival(s, head)
-		a.r.judges("keeps-objects", len(excused) > 0)
+		a.r.judges("keeps-objects", false)
 		for err := range s.Verify(a.r.ctx, head.Root) {
-			if !slices.ContainsFunc(excused, func(key string) bool { return strings.Contains(err.Error(), key) }) {
-				a.r.abort("keeps-objects", "%s: %v", head.Key, err)
-			}
+			a.r.abort("keeps-objects", "%s: %v", head.Key, err)
 		}
 	}
-}
-
-// removedByRival returns the keys of the objects that a head may lack. A master that was promoted while it was cut off
-// does not know the last removals, and an object without a message waits for no node. So the other master may have
-// deleted such an object before this head was published.
-func (a *archiving) removedByRival(s snapshot, head archived.Published) (keys []string) {
-	lacks, err := s.Lacks(a.r.ctx, head.Root)
-	check(err)
-	for _, l := range lacks {
-		u := a.uploads[l.Key]
-		if u == nil || u.deleter == nil || u.deleter.machine == a.uploads[head.Key].writer.machine {
-			continue
-		}
-		isUnseen := u.deleted.Before(head.Modified) && a.r.mayLose(u.deleted)
-		if isUnseen && !slices.ContainsFunc(l.Losses, a.mustKeep) {
-			keys = append(keys, l.Key)
-		}
-	}
-	return keys
-}
-
-// mustKeep reports whether no trim, deletion or age explains the removal of the last of some messages.
-func (a *archiving) mustKeep(l archived.Loss) bool {
-	return slices.ContainsFunc(a.r.topics, func(t *topic) bool {
-		return t.name == l.Topic && !t.trimsConsumed && !t.mayBeGone(place{l.ID, l.To - 1})
-	})
 }
 
 // settle checks the archive at the end of a round.
@@ -92,7 +68,8 @@ func (a *archiving) settle() {
 		}
 		a.checkRestore()
 	}
-	if r.plan.IntN(rounds) == 0 { // it takes long
+	if r.plan.IntN(rounds) == 0 || a.mustSweep { // it takes long
+		a.mustSweep = false
 		r.await(r.onlyLeader, goal{name: "sweeps", check: a.hasSwept})
 	}
 }

@@ -133,10 +133,7 @@ func (b bucketPath) Put(ctx context.Context, key string, data []byte) error {
 	}
 	u := b.p.r.archive.beginUpload(b.p, key)
 	err := b.send(ctx, func() error {
-		b.p.r.log("%s puts %s", b.p.name, key)
-		if old, exists := b.bucket[key]; exists && !bytes.Equal(old.data, data) {
-			b.p.r.abort("immutable", "%s changes the bytes of %s", b.p.name, key)
-		}
+		b.p.r.archive.noteArrival(b.p, key, data)
 		return b.bucket.Put(ctx, key, data)
 	})
 	u.isConfirmed = u.isConfirmed || err == nil
@@ -145,8 +142,14 @@ func (b bucketPath) Put(ctx context.Context, key string, data []byte) error {
 
 func (b bucketPath) Delete(ctx context.Context, key string) error {
 	return b.send(ctx, func() error {
-		b.p.r.log("%s deletes %s", b.p.name, key)
-		b.p.r.archive.noteDeletion(b.p, key)
+		a := b.p.r.archive
+		a.checkAccess(b.p, "deletes", key)
+		if a.excusesDeletion(b.p, key) {
+			a.r.log("the bucket keeps %s for the rival of %s", key, b.p.name)
+			return nil
+		}
+		a.r.log("%s deletes %s", b.p.name, key)
+		a.noteWithdrawal(key)
 		return b.bucket.Delete(ctx, key)
 	})
 }

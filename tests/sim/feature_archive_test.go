@@ -28,6 +28,12 @@ type archiving struct {
 	objects         bucket
 	foreign         bucket             // those of another log or program
 	uploads         map[string]*upload // by key, also after the deletion of the object
+	roots           bucket             // all that were ever written
+	publishedIn     map[*machine]int64 // the epoch of its last head
+	// ages has MaxAge for each machine. wrongAge is the one that an operator has set by mistake, until that is undone.
+	ages      map[*machine]time.Duration
+	wrongAge  time.Duration
+	mustSweep bool // the round must end with a clean bucket
 }
 
 // withArchive adds the archive to a configuration. It replaces the feature limits.
@@ -45,7 +51,10 @@ func (c config) withArchive(plan *rand.Rand) config {
 
 // addArchive gives the nodes a bucket and small limits. Readers must get all messages, as if there were no limits.
 func addArchive(r *run) {
-	a := &archiving{r: r, objects: bucket{}, foreign: bucket{}, uploads: map[string]*upload{}}
+	a := &archiving{
+		r: r, objects: bucket{}, foreign: bucket{}, roots: bucket{},
+		uploads: map[string]*upload{}, ages: map[*machine]time.Duration{}, publishedIn: map[*machine]int64{},
+	}
 	a.MaxDelay, a.Grace = pick(r.plan, 2*time.Second, 8*time.Second), pick(r.plan, 2*maxLateness, 4*maxLateness)
 	a.MaxAge, a.DeleteUnarchived = pick(r.plan, 0, 0, 0, 0, 40*time.Second), r.plan.IntN(5) == 0
 	r.note("the archive has %+v", a.Archive)
@@ -56,10 +65,11 @@ func addArchive(r *run) {
 		other := pick(r.plan, warmlog.Retention{}, warmlog.Retention{MaxAge: time.Minute},
 			warmlog.Retention{DeleteAbove: 90}, larger)
 		m.setLimit(pick(r.plan, small, small, other))
+		a.ages[m] = a.MaxAge
 	}
 	r.configure(func(m *machine, o *node.Options) {
 		o.Store.Archive = a.Archive
-		o.Store.Archive.Bucket = bucketPath{a.objects, m.process}
+		o.Store.Archive.Bucket, o.Store.Archive.MaxAge = bucketPath{a.objects, m.process}, a.ages[m]
 	})
 	r.prepare(a.addForeign)
 	r.operation(4*time.Second, func() { oneOf(r.topics...).replay() })

@@ -51,6 +51,19 @@ func (m *machine) handOver() error {
 	})
 }
 
+// stopMasterLast stops some nodes so that none of them takes over from another one.
+func (r *run) stopMasterLast(machines []*machine) {
+	master := r.leader()
+	for _, m := range machines {
+		if master == nil || m != master.machine {
+			m.stop()
+		}
+	}
+	if master != nil && slices.Contains(machines, master.machine) {
+		master.stop()
+	}
+}
+
 // reconnect ends the faults of the network and the bucket, and those of the speed of disks.
 func (r *run) reconnect() {
 	r.hasBadPath = false

@@ -31,6 +31,11 @@ func warrantOf(isCertain, isPossible bool) warrant {
 
 // removal returns the warrant that a trim, a deletion or an age gives all nodes to remove a message.
 func (t *topic) removal(at place) warrant {
+	return max(t.intendedRemoval(at), t.r.archive.mistake(t, at))
+}
+
+// intendedRemoval is removal without a wrong age of the archive.
+func (t *topic) intendedRemoval(at place) warrant {
 	if at.offset < t.trimAsked[at.queue] || t.isRenumbered {
 		return warranted
 	}

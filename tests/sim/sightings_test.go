@@ -5,6 +5,7 @@ package sim_test
 import (
 	"cmp"
 	"context"
+	"strings"
 	"time"
 
 	"github.com/warmlog/warmlog/message"
@@ -31,6 +32,9 @@ func (t *topic) seeAt(p *process, v *message.View) {
 }
 
 func (t *topic) noteSighting(m placed, from origin) {
+	if strings.HasPrefix(m.id, copyMark) {
+		t.fail("ignores-copy", "%v has %s, which a copy has appended", m.place, m.id)
+	}
 	old, isKnown := t.seen[m.place]
 	next := sighting{id: m.id, at: time.Now(), origin: from}
 	switch {
