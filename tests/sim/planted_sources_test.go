@@ -10,10 +10,10 @@ var sourceBugs = []planted.Bug{
 		"if e.isAwaitedIn(&p, isRecent) {",
 		`if e.isAwaitedIn(&p, isRecent) && (e.Standing == Source || !planted("absent-slave-ignored")) {`),
 	bug("slave-never-given-up", "internal/store/sources/table.go",
-		"if e != nil && e.Standing != GivenUp {",
-		`if e != nil && e.Standing != GivenUp && (e.Standing == Source || !planted("slave-never-given-up")) {`),
+		"if e != nil && !e.isGone() {",
+		`if e != nil && !e.isGone() && (e.Standing == Source || !planted("slave-never-given-up")) {`),
 	bug("slave-awaited-for-good", "internal/store/sources/table.go",
-		"now.Sub(e.seen) > forgetAfter {", `now.Sub(e.seen) > forgetAfter && !planted("slave-awaited-for-good") {`),
+		"now.Sub(e.seen) <= forgetAfter:", `now.Sub(e.seen) <= forgetAfter || planted("slave-awaited-for-good"):`),
 	{Name: "journal-goes-on", Test: "TestSeeds", Program: "tests/sim", Edits: []planted.Edit{
 		{
 			File: "schedule/journal/pause.go", Old: "if mayLackEnd || r.needsSnapshot && j.awaitsNode() {",
