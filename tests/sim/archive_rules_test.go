@@ -122,10 +122,8 @@ func (a *archiving) hasPublished(p *process) error {
 				return err
 			}
 			q := s.heads[0].Root.Queues[archived.Name{Topic: t.name, ID: queue}]
-			// The bucket can keep a removal whose record the group has lost.
 			last := place{queue, q.First - 1}
-			isShort := q.First > b.first && a.lack(t, last) == unwarranted &&
-				(!a.r.wasWeak(period{from: a.r.began}) || !t.mayBeGone(last))
+			isShort := q.First > b.first && a.lack(t, last) == unwarranted && !t.mayHaveLostRemoval(last)
 			if q.Next != b.end || q.First < b.first || isShort {
 				return fmt.Errorf("%s/%d is %+v, in the bucket %+v", t.name, queue, b, q)
 			}

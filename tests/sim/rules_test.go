@@ -25,7 +25,9 @@ func (r *run) agreement() (goals []goal) {
 				if err != nil {
 					return err
 				}
-				if own.end != want.end || own.first != want.first && !r.mayBeginApart(p, leader) {
+				isApart := own.first != want.first && !r.mayBeginApart(p, leader) &&
+					!t.mayHaveLostRemoval(place{queue, max(own.first, want.first) - 1})
+				if own.end != want.end || isApart {
 					return fmt.Errorf("%s/%d is %+v, at the master %+v", t.name, queue, own, want)
 				}
 			}
@@ -40,6 +42,12 @@ func (r *run) mayBeginApart(one, other *process) bool {
 		return r.limits.removesUnread
 	}
 	return r.limits.isSet || r.wasWeak(period{from: r.began}) && one.Store().Stats().Min != other.Store().Stats().Min
+}
+
+// mayHaveLostRemoval reports whether the archive may lack a message for a removal whose record the group has lost. Only
+// the nodes with that message in their own logs then have it.
+func (t *topic) mayHaveLostRemoval(at place) bool {
+	return t.r.hasArchive() && t.r.wasWeak(period{from: t.r.began}) && (t.mayBeGone(at) || t.trimsConsumed)
 }
 
 // compare reads the topic at all nodes, and checks its rules.
