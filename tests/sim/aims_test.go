@@ -25,6 +25,11 @@ var aims = map[uint64]string{
 	553: "stale-offset",
 	223: "lost-results",
 	143: "last-copy",
+	66:  "copy", 72: "copy", 105: "copy",
+	114: "copied-group",
+	78:  "wrong-age",
+	84:  "late-successor",
+	96:  "two-masters",
 }
 
 // guards has the planted bugs that the fixed seeds must find, each with the drill that shows it. That is empty if a
@@ -47,6 +52,11 @@ var guards = map[string]string{
 	"age-waits-for-good": "uncopied-work",
 	"repeats-hidden":     "lost-commits", "repeats-trimmed": "lost-commits",
 	"fail-over-loses-no-commit": "lost-commits", "raise-outruns-offsets": "lost-commits",
+
+	"copy-stays-in-branch": "copy", "copy-sweeps-original": "copy",
+	"expiry-is-final": "wrong-age", "expired-objects-pruned": "wrong-age",
+	"sweep-ignores-members": "late-successor", "sweeps-fork": "two-masters",
+	"sweeps-other-log": "", "clock-key-repeats": "",
 }
 
 // aimedSeeds returns the seeds that are aimed at a drill, or all of them if its name is empty.

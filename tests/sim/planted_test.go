@@ -22,7 +22,7 @@ func bug(name, file, old, changed string) planted.Bug {
 }
 
 // bugs are faults that releases have had. Each edit switches one repair off.
-var bugs = slices.Concat(markBugs, sourceBugs, retentionBugs, otherBugs)
+var bugs = slices.Concat(markBugs, sourceBugs, retentionBugs, archiveBugs, otherBugs)
 
 var otherBugs = []planted.Bug{
 	bug("only-segment-stays", "internal/store/retention/roll.go",
@@ -64,13 +64,6 @@ var otherBugs = []planted.Bug{
 		"p.straggles = ", `p.straggles = !planted("waits-for-straggler") && `),
 
 	// No release has had these.
-	bug("deletes-unarchived", "internal/store/retention/archive.go",
-		"return f.archive.lacks(", `return !planted("deletes-unarchived") && f.archive.lacks(`),
-	bug("sweeps-fork", "internal/files/archived/sweep.go",
-		"return s.mark(ctx, other,", `if planted("sweeps-fork") { return nil }; return s.mark(ctx, other,`),
-	bug("sweeps-other-log", "internal/files/archived/sweep.go",
-		`all, err := s.list(ctx, "", own.Log)`,
-		`log := own.Log; if planted("sweeps-other-log") { log = 0 }; all, err := s.list(ctx, "", log)`),
 	bug("changes-overlap", "internal/node/catalog/change.go", "\tdefer unlock()\n\tterm :=",
 		`if planted("changes-overlap") { unlock() } else { defer unlock() }; term :=`),
 	bug("entry-stays", "internal/node/catalog/change.go",
