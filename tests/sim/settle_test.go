@@ -90,6 +90,9 @@ func (r *run) noteNodes() {
 		used, all, _ := p.Store().Disk()
 		r.note("%s: %s; epoch %d; log %d to %d, visible %d, kept by %q; %d bytes free; %v %v",
 			p.name, s.State, s.Epoch, log.Min, s.Written, s.Visible, log.KeptBy, all-used, log.Conditions, s.Faults)
+		if log.Archive != nil {
+			r.note("%s: its archive ends at %d, in the branch %s", p.name, log.Archive.End, log.Archive.Branch)
+		}
 	}
 }
 
