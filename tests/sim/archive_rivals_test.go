@@ -72,6 +72,6 @@ func (a *archiving) messagesOf(key string) []archived.Loss {
 // mustKeep reports whether no trim, deletion or age explains the removal of the last of some messages.
 func (a *archiving) mustKeep(l archived.Loss) bool {
 	return slices.ContainsFunc(a.r.topics, func(t *topic) bool {
-		return t.name == l.Topic && !t.trimsConsumed && !t.mayBeGone(place{l.ID, l.To - 1})
+		return t.name == l.Topic && !t.mayBeGone(place{l.ID, l.To - 1})
 	})
 }

@@ -3,6 +3,7 @@
 package sim_test
 
 import (
+	"slices"
 	"time"
 
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -43,7 +44,15 @@ func (t *topic) intendedRemoval(at place) warrant {
 	if t.expires != nil {
 		w = max(w, t.expires(at))
 	}
-	return w
+	return max(w, warrantOf(false, t.mayBeConsumedElsewhere(at)))
+}
+
+// mayBeConsumedElsewhere reports whether the archive may have a trim by TrimConsumed from a master whose records the
+// group has lost. A group that has got the message at that master then misses it at the next one.
+func (t *topic) mayBeConsumedElsewhere(at place) bool {
+	lacksIt := func(g *reader) bool { return g.gotAt[at].IsZero() }
+	return t.trimsConsumed && t.r.hasArchive() && !slices.ContainsFunc(t.readers, lacksIt) &&
+		t.r.wasWeak(period{from: t.r.began})
 }
 
 // mayBeGone reports whether a trim, a deletion or an age may have removed a message that a group has not read.

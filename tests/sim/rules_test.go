@@ -47,7 +47,7 @@ func (r *run) mayBeginApart(one, other *process) bool {
 // mayHaveLostRemoval reports whether the archive may lack a message for a removal whose record the group has lost. Only
 // the nodes with that message in their own logs then have it.
 func (t *topic) mayHaveLostRemoval(at place) bool {
-	return t.r.hasArchive() && t.r.wasWeak(period{from: t.r.began}) && (t.mayBeGone(at) || t.trimsConsumed)
+	return t.r.hasArchive() && t.r.wasWeak(period{from: t.r.began}) && t.mayBeGone(at)
 }
 
 // compare reads the topic at all nodes, and checks its rules.
