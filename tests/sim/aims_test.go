@@ -25,7 +25,7 @@ var aims = map[uint64]string{
 	553: "stale-offset",
 	223: "lost-results",
 	143: "last-copy",
-	66:  "copy", 72: "copy", 105: "copy",
+	66:  "copy", 72: "copy",
 	114: "copied-group",
 	78:  "wrong-age",
 	84:  "late-successor",

@@ -22,7 +22,7 @@ func (a *archiving) endForks(p *process) {
 	}
 	s := a.snapshot()
 	defer s.Close()
-	if strings.Contains(cause.Error(), "take-over") {
+	if strings.Contains(cause.Error(), "TakeOverArchive") {
 		if len(a.r.weak) == 0 || !slices.ContainsFunc(a.r.machines, func(m *machine) bool { return m.wasCopied }) {
 			a.r.abort("keeps-branch", "%s: %v", p.name, cause)
 		}
