@@ -58,8 +58,9 @@ func (a *archiving) checkAccess(p *process, verb, key string) {
 	if _, isForeign := a.foreign[key]; isForeign {
 		a.r.abort("spares-foreign", "%s %s %s", p.name, verb, key)
 	}
+	// A master also withdraws the head of its last term if it has not come to write that.
 	isCopy := !slices.Contains(a.r.machines, p.machine)
-	if u := a.uploads[key]; isCopy && (u == nil || u.writer.machine != p.machine) {
+	if u := a.uploads[key]; isCopy && u != nil && u.writer.machine != p.machine {
 		a.r.abort("spares-original", "the copy %s %s", verb, key)
 	}
 }
