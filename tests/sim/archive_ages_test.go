@@ -9,7 +9,7 @@ import (
 )
 
 // drillWrongAge restarts the master or all nodes with an age of the archive that is far too short, and corrects that
-// within Grace. A consumer with a backlog may skip messages meanwhile. Afterwards each node must have all again.
+// within Grace. A consumer with a backlog may skip messages in that time. Each node must then have all again.
 func drillWrongAge(r *run, master, _ *machine) {
 	a := r.archive
 	r.pauseClients()
