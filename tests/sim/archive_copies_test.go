@@ -38,6 +38,10 @@ type storeCopy struct {
 	// ends are those of the queues that it must have inherited, and kept the messages that it must still have.
 	ends map[queueName]int64
 	kept map[queueName][]placed
+	// isOutdated is set if a later root may stand in for its own. That lacks the messages which the group has removed
+	// since, so they go with their segments. removed has the offsets below which the group may have done that.
+	isOutdated bool
+	removed    map[queueName]int64
 }
 
 type queueName struct {
@@ -104,7 +108,10 @@ func (a *archiving) newCopy() *storeCopy {
 	m := &machine{disk: newDisk(filepath.Join(os.TempDir(), copyMark), false), r: r, name: copyMark}
 	m.resize(4 * diskBytes) // a plain copy fills the holes of its files
 	o := warmlog.Archive{MaxDelay: a.MaxDelay, Grace: pick(r.plan, 2*time.Second, a.Grace/2)}
-	return &storeCopy{machine: m, options: o, ends: map[queueName]int64{}, kept: map[queueName][]placed{}}
+	return &storeCopy{
+		machine: m, options: o,
+		ends: map[queueName]int64{}, kept: map[queueName][]placed{}, removed: map[queueName]int64{},
+	}
 }
 
 // inherit notes that the copy must have the messages that a node shows.
@@ -128,7 +135,9 @@ func (c *storeCopy) fromBackup(from *machine) {
 	if err != nil {
 		c.r.abort("backup", "%s: %v", from.name, err)
 	}
-	time.Sleep(pick(c.r.plan, 0, 2*c.r.archive.Grace))
+	if c.isOutdated = c.r.plan.IntN(2) == 1; c.isOutdated {
+		time.Sleep(2 * c.r.archive.Grace)
+	}
 }
 
 // fromRunning copies the files of a node at one instant, as from a snapshot of its volume.
@@ -244,7 +253,17 @@ func (c *storeCopy) readInheritance() {
 				q.fail("copy-reads", "%v had %s, and now has %s", m.place, id, m.id)
 			}
 		}
-		c.kept[q] = all
+		c.keep(q, all)
+	}
+}
+
+// keep notes the messages that the copy has inherited in a queue.
+func (c *storeCopy) keep(q queueName, all []placed) {
+	c.kept[q] = all
+	for _, m := range all {
+		if c.isOutdated && (q.trimsConsumed || q.mayBeGone(m.place)) {
+			c.removed[q] = m.offset + 1
+		}
 	}
 }
 
@@ -281,10 +300,13 @@ func (c *storeCopy) work() {
 func (c *storeCopy) checkKept() {
 	for _, q := range c.r.allQueues() {
 		_, all, err := q.read(c.store, q.id)
-		if q.expires != nil && len(all) < len(c.kept[q]) { // the copy may have inherited the limits of the topic
-			c.kept[q] = c.kept[q][len(c.kept[q])-len(all):]
+		want := c.kept[q]
+		isExcused := false
+		// The copy also inherits the limits of a topic.
+		for len(want) > len(all) && (q.expires != nil || want[0].offset < c.removed[q]) {
+			want, isExcused = want[1:], true
 		}
-		if c.r.judges("copy-keeps", false) && (err != nil || !slices.Equal(all, c.kept[q])) {
+		if c.r.judges("copy-keeps", isExcused); err != nil || !slices.Equal(all, want) {
 			q.fail("copy-keeps", "queue %d has %v, but has had %v: %v", q.id, all, c.kept[q], err)
 		}
 	}
