@@ -41,8 +41,9 @@ func drillWrongAge(r *run, master, _ *machine) {
 	r.restartWithAge(mistaken, a.MaxAge)
 	r.repair()
 	r.await(r.running, goal{name: "undoes-expiry", check: r.hasAllMessages})
-	time.Sleep(callTimeout) // a consumer may still take the report of a loss
-	a.wrongAge, r.round.areConsumersStopped = 0, false
+	r.round.areConsumersStopped = false
+	r.await(r.running, r.goals...) // a consumer may hold the report of a loss from before the correction
+	a.wrongAge = 0
 }
 
 // restartWithAge restarts some nodes with an age of the archive.
