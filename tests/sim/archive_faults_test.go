@@ -14,6 +14,10 @@ import (
 
 func (r *run) hasArchive() bool { return r.archive != nil }
 
+// hasSmallArchive reports whether the run has an archive, and segments of which a disk takes many. A few floods of
+// large ones fill the disk of a node without a limit.
+func (r *run) hasSmallArchive() bool { return r.hasArchive() && r.segment < largeSegment }
+
 // spoilBucket spoils the path from one machine to the bucket, or from all.
 func (m *machine) spoilBucket() {
 	r := m.r
