@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // expiredMaster returns a master that has lost its first segments, and with them all messages of the queue "quiet"/0,
@@ -164,6 +165,17 @@ func TestStartOverForgetsTheAdoption(t *testing.T) {
 	if replicate(t, slave, master, master.Stats().Written); slave.Replica().IsNumbered() {
 		t.Error("a new copy counts as numbered")
 	}
+}
+
+// A node that waited here could not end its connection, and so would never get a record.
+func TestDispatchOfAnEmptyLogThatBeginsLaterDoesNotWait(t *testing.T) {
+	master, slave := expiredMaster(t), newSlave(t, t.TempDir())
+	must(t, slave.Replica().StartOver(t.Context()))
+	begin := master.Stats().Min
+	numbering, err := master.Replica().Numbering(t.Context(), begin)
+	must(t, err)
+	must(t, slave.Replica().AdoptNumbering(t.Context(), begin, numbering))
+	waitfor.Call(t, "dispatch", slave.Dispatch)
 }
 
 func TestDeletionEndsAnAdoptedNumbering(t *testing.T) {

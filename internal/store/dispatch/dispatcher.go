@@ -304,7 +304,7 @@ func (d *Dispatcher) AwaitVisible(ctx context.Context) error {
 	d.CatchUp()
 	to := d.log.Max()
 	return d.dispatchUntil(ctx, func() bool {
-		at := d.offset.Load()
+		at := max(d.offset.Load(), d.log.Min()) // a log that has started over is empty, and begins beyond the offset
 		return !d.isDeletionDue(at) && at >= min(to, d.log.Max())
 	})
 }
