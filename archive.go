@@ -68,9 +68,9 @@ import (
 //
 //   - A clone of a whole volume looks like its original. If that is stopped, the clone counts as its successor, and its
 //     trims and ages remove archived messages for both.
-//   - A backup or a slave that is older than Grace continues with the earliest state that its branch still has. It
-//     lacks the archived messages that were removed until then. If that branch was dropped, it finds no state, unless
-//     it is from before a copy that has taken the archive over.
+//   - A backup or a slave that is older than Grace continues with the earliest state that its branch still has. So it
+//     lacks the archived messages that were removed until then, except that a backup uploads those in its log again.
+//     If that branch was dropped, it finds no state, unless it is from before a copy that has taken the archive over.
 //   - When one of two masters gives way, a group that has read there returns to the place where the two logs parted. If
 //     only the archive still has that place, the group returns to its last offset at the other master instead, and may
 //     get some messages twice.

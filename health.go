@@ -84,8 +84,8 @@ const (
 	// See docs/history.md#sources.
 	SourceAbsent = "source-absent"
 
-	// ArchiveFailed: the archive has not been written or read for 10 s, or a page of its catalogue is lost. Segments stay
-	// beyond their limits, and readers of archived messages wait.
+	// ArchiveFailed: the archive has not been written or read for 10 s, or a page of its catalogue is lost. Segments
+	// stay beyond their limits, and readers of archived messages wait.
 	// Remedy: Fix the cause before the disk is full. A log that has an archive needs Options.Archive (--archive) at
 	// each start.
 	ArchiveFailed = "archive-failed"
@@ -106,9 +106,9 @@ const (
 	// a branch that you no longer need with "warmlog archive drop". See docs/history.md#copies-and-branches.
 	ArchiveForked = "archive-forked"
 
-	// ArchiveAhead: the archive has messages that this log lacked when the store became the master, as after the restore
-	// of an old backup. New messages get their offsets. The condition lasts until the store is closed or that head is
-	// dropped.
+	// ArchiveAhead: the archive has messages that this log lacked when the store became the master, as after the
+	// restore of an old backup. New messages get their offsets. The condition lasts until the store is closed or that
+	// head is dropped.
 	// Remedy: If you need those messages, stop the store, and restore the head that the cause names: see
 	// docs/backup.md#from-an-archive. Otherwise reset the consumers that have read them, and restart.
 	ArchiveAhead = "archive-ahead"

@@ -169,7 +169,8 @@ func TestReplacedObjectStaysForAnAbsentSlave(t *testing.T) {
 		}
 		row.end(p)
 		time.Sleep(time.Minute)
-		if cause := p.master.causeOf(warmlog.ArchiveUnswept); cause != "" || slices.Contains(p.master.objects(), first) {
+		cause := p.master.causeOf(warmlog.ArchiveUnswept)
+		if cause != "" || slices.Contains(p.master.objects(), first) {
 			t.Errorf("the condition is %q, and the bucket has %v", cause, p.master.objects())
 		}
 	})
@@ -191,23 +192,32 @@ func TestObjectWaitsForNoSlaveThatHasTheRecordOfItsRewrite(t *testing.T) {
 }
 
 func TestPromotedSlaveThatIsSlowToPublishHasAllMessages(t *testing.T) {
-	bubble.Run(t, func(t *testing.T) {
+	steps := map[string]string{"its head is late": "heads/", "its root is late": "catalog/roots/"}
+	bubble.Each(t, steps, func(t *testing.T, refused string) {
+		var log testproc.Log
 		p, _ := openShared(t, graceful(shortGrace))
+		p.slave.options.Store.Logger = slog.New(slog.NewTextHandler(&log, nil))
 		p.slave.cutOff()
+		p.slave.bucket().Set(buckettest.Down)
+		p.master.reaches(p.slave, memnet.Fault{Cut: memnet.Reset})
+		p.slave.reaches(p.master, memnet.Fault{Cut: memnet.Reset})
+		p.slave.takeOver()
+		p.slave.fillOther(2) // at physical offsets where the other master has no messages
 		p.slave.bucket().Set(func(_ context.Context, m buckettest.Method, key string) error {
-			if m == buckettest.Put && strings.HasPrefix(key, "heads/") {
+			if m == buckettest.Put && strings.HasPrefix(key, refused) {
 				return buckettest.ErrDown
 			}
 			return nil
 		})
-		p.master.reaches(p.slave, memnet.Fault{Cut: memnet.Reset})
-		p.slave.reaches(p.master, memnet.Fault{Cut: memnet.Reset})
-		p.slave.takeOver()
+		time.Sleep(shortGrace / 2)
 		p.master.deletesSecret()
-		time.Sleep(4 * shortGrace)
+		time.Sleep(5 * shortGrace)
 		p.slave.bucket().Set(nil)
 		p.slave.writesBranch()
 		p.slave.reads(readByPull, 1, 0, filled)
+		if strings.Contains(log.String(), "the bucket lacks an object") { // the log need not have had it
+			t.Error(log.String())
+		}
 	})
 }
 

@@ -97,7 +97,8 @@ func (a *app) inspectArchive(ctx context.Context, r *archiveReader) error {
 		printf(w, "\nother head\tbranch\twritten\tup to\tlast stored\n")
 	}
 	for _, h := range i.OtherHeads {
-		printf(w, "%s\t%s\t%s\t%d\t%s\n", h.Head, h.describeBranch(), formatTime(h.Written), h.End, formatTime(h.LastTime))
+		printf(w, "%s\t%s\t%s\t%d\t%s\n",
+			h.Head, h.describeBranch(), formatTime(h.Written), h.End, formatTime(h.LastTime))
 	}
 	for _, note := range i.Notes {
 		printf(w, "\nnote: %s\n", note)

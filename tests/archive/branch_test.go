@@ -99,7 +99,8 @@ func TestNoBranchDeletesWhatAnotherOneNeeds(t *testing.T) {
 		}
 		branch := grandchild.branch()
 		must(t, grandchild.Close())
-		if err := offline.DropBranch(t.Context(), r.bucket, branch, false); !strings.Contains(fmt.Sprint(err), "newer") {
+		err := offline.DropBranch(t.Context(), r.bucket, branch, false)
+		if !strings.Contains(fmt.Sprint(err), "newer") {
 			t.Fatalf("the drop of newer messages returns %v", err)
 		}
 		must(t, offline.DropBranch(t.Context(), r.bucket, branch, true))
@@ -175,6 +176,23 @@ func TestWeekOldCopyGetsTheNearestRoot(t *testing.T) {
 			if err != nil || v.StoreTimestamp() < began.UnixMilli() {
 				t.Fatalf("the copy has a later message of its original: %v", err)
 			}
+		}
+	})
+}
+
+func TestOldBackupKeepsTheMessagesOfItsLogThatTheOriginalHasRemoved(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		r := newRig(t, func(o *warmlog.Options) { o.Retention.MaxBytes = 0 }).fill()
+		c := r.backup()
+		must(t, errors.Join(r.DeleteTopic(t.Context(), "a"), r.Trim(t.Context(), "b", 0, 100)))
+		r.rest(4)
+		c.options.Retention.MaxBytes = 2 * segment
+		c.open()
+		c.retain()
+		c.settle()
+		c.expect("a", pulled{messages: 200})
+		if c.expect("b", pulled{messages: 200}); c.Stats().Min == 0 {
+			t.Error("no segment is deleted")
 		}
 	})
 }

@@ -124,7 +124,8 @@ func TestWhatTheLogStillHasIsUploadedAgain(t *testing.T) {
 		},
 		"a page": func(r *rig, _ []string) { r.losePage(0) },
 	}, func(t *testing.T, lose func(*rig, []string)) {
-		r := newRig(t, func(o *warmlog.Options) { o.Retention.MaxBytes, o.Archive.Grace = 0, time.Minute }, tinySegments)
+		wholeLog := func(o *warmlog.Options) { o.Retention.MaxBytes, o.Archive.Grace = 0, time.Minute }
+		r := newRig(t, wholeLog, tinySegments)
 		r.add(perPage/2, "a", "b")
 		must(t, r.Trim(t.Context(), "b", 0, 3))
 		r.settle()

@@ -38,10 +38,6 @@ type storeCopy struct {
 	// ends are those of the queues that it must have inherited, and kept the messages that it must still have.
 	ends map[queueName]int64
 	kept map[queueName][]placed
-	// isOutdated is set if a later root may stand in for its own. That lacks the messages which the group has removed
-	// since, so they go with their segments. removed has the offsets below which the group may have done that.
-	isOutdated bool
-	removed    map[queueName]int64
 }
 
 type queueName struct {
@@ -108,10 +104,7 @@ func (a *archiving) newCopy() *storeCopy {
 	m := &machine{disk: newDisk(filepath.Join(os.TempDir(), copyMark), false), r: r, name: copyMark}
 	m.resize(4 * diskBytes) // a plain copy fills the holes of its files
 	o := warmlog.Archive{MaxDelay: a.MaxDelay, Grace: pick(r.plan, 2*time.Second, a.Grace/2)}
-	return &storeCopy{
-		machine: m, options: o,
-		ends: map[queueName]int64{}, kept: map[queueName][]placed{}, removed: map[queueName]int64{},
-	}
+	return &storeCopy{machine: m, options: o, ends: map[queueName]int64{}, kept: map[queueName][]placed{}}
 }
 
 // inherit notes that the copy must have the messages that a node shows.
@@ -135,7 +128,7 @@ func (c *storeCopy) fromBackup(from *machine) {
 	if err != nil {
 		c.r.abort("backup", "%s: %v", from.name, err)
 	}
-	if c.isOutdated = c.r.plan.IntN(2) == 1; c.isOutdated {
+	if c.r.plan.IntN(2) == 1 {
 		time.Sleep(2 * c.r.archive.Grace)
 	}
 }
@@ -253,17 +246,7 @@ func (c *storeCopy) readInheritance() {
 				q.fail("copy-reads", "%v had %s, and now has %s", m.place, id, m.id)
 			}
 		}
-		c.keep(q, all)
-	}
-}
-
-// keep notes the messages that the copy has inherited in a queue.
-func (c *storeCopy) keep(q queueName, all []placed) {
-	c.kept[q] = all
-	for _, m := range all {
-		if c.isOutdated && (q.trimsConsumed || q.mayBeGone(m.place)) {
-			c.removed[q] = m.offset + 1
-		}
+		c.kept[q] = all
 	}
 }
 
@@ -303,7 +286,7 @@ func (c *storeCopy) checkKept() {
 		want := c.kept[q]
 		isExcused := false
 		// The copy also inherits the limits of a topic.
-		for len(want) > len(all) && (q.expires != nil || want[0].offset < c.removed[q]) {
+		for len(want) > len(all) && q.expires != nil {
 			want, isExcused = want[1:], true
 		}
 		if c.r.judges("copy-keeps", isExcused); err != nil || !slices.Equal(all, want) {

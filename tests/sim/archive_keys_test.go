@@ -13,7 +13,6 @@ import (
 // upload is what has happened to a key.
 type upload struct {
 	writer      *process // the first one that has tried to write it
-	epoch       int64    // of that writer
 	isConfirmed bool     // a writer has got the answer, so it has no reason to repeat the request
 }
 
@@ -23,7 +22,7 @@ func isHead(key string) bool { return strings.HasPrefix(key, "heads/") }
 // failed request may be repeated.
 func (a *archiving) beginUpload(p *process, key string) *upload {
 	if a.uploads[key] == nil {
-		a.uploads[key] = &upload{writer: p, epoch: p.state.Epoch}
+		a.uploads[key] = &upload{writer: p}
 	}
 	a.checkAccess(p, "writes", key)
 	u := a.uploads[key]

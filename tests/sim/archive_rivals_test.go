@@ -37,10 +37,6 @@ func (a *archiving) excusesDeletion(p *process, key string) bool {
 	if _, exists := a.objects[key]; !exists || rival == nil || path.Dir(key) != "data" {
 		return false
 	}
-	if u := a.uploads[key]; u.writer == rival && u.epoch > a.publishedIn[rival.machine] {
-		a.r.fail(violation{rule: "keeps-uploads", text: fmt.Sprintf("%s deletes %s of %s", p.name, key, rival.name)})
-		return true
-	}
 	messages := a.messagesOf(key)
 	isExcused := len(messages) > 0 && !slices.ContainsFunc(messages, a.mustKeep)
 	return !a.r.judges("keeps-objects", isExcused)

@@ -26,7 +26,7 @@ var archiveBugs = []planted.Bug{
 	bug("deletes-unarchived", "internal/store/retention/archive.go",
 		"return f.archive.lacks(", `return !planted("deletes-unarchived") && f.archive.lacks(`),
 	bug("sweeps-fork", "internal/files/archived/sweep.go",
-		"return s.mark(ctx, other,", `if planted("sweeps-fork") { return nil }; return s.mark(ctx, other,`),
+		"err = s.mark(ctx, s.Others[i]", `if planted("sweeps-fork") { break }; err = s.mark(ctx, s.Others[i]`),
 	bug("sweeps-other-log", "internal/files/archived/sweep.go",
 		`all, err := s.list(ctx, "", own.Log)`,
 		`log := own.Log; if planted("sweeps-other-log") { log = 0 }; all, err := s.list(ctx, "", log)`),

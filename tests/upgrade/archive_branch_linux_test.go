@@ -103,7 +103,8 @@ func TestArchiveOfRelease06ExpiresWithoutANewStep(t *testing.T) {
 		defer n.Close()
 		awaitDeletion(t, first)
 		s := n.Store()
-		if st := s.Stats(); st.Archive.Branch != "original" || storetest.Condition(s, warmlog.ArchiveForked, "") != nil {
+		st := s.Stats()
+		if st.Archive.Branch != "original" || storetest.Condition(s, warmlog.ArchiveForked, "") != nil {
 			t.Errorf("the branch is %s: %v", st.Archive.Branch, st.Conditions)
 		}
 	})

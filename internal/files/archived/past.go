@@ -67,19 +67,21 @@ func (c *Client) At(ctx context.Context, head Published, others []Published, t t
 	states = slices.DeleteFunc(states, func(l listed) bool { return l.modified.UnixMilli() > t.UnixMilli() })
 	slices.Reverse(states)
 	r, i, err := c.firstState(ctx, head, states, anyState)
-	if r != nil || err != nil {
-		if r != nil {
-			head.Root, head.Modified = r, states[i].modified
-		}
+	if err != nil {
 		return head, err
+	}
+	if r != nil {
+		head.Root, head.Modified = r, states[i].modified
+		return head, nil
 	}
 	times, err := c.Times(ctx, head, others)
 	if err != nil {
 		return head, err
 	}
 	const format = "%v has no state of the branch %v from %s or before; the earliest one is from %s"
-	return head, fmt.Errorf(format, c.bucket, head.Root.Branch, Timestamp(t), Timestamp(append(times, head.Modified)[0]))
+	earliest := append(times, head.Modified)[0]
+	return head, fmt.Errorf(format, c.bucket, head.Root.Branch, timestamp(t), timestamp(earliest))
 }
 
-// Timestamp returns a time as the reports about an archive show it, and as the commands accept it.
-func Timestamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.999Z07:00") }
+// timestamp returns a time in a form that the commands accept.
+func timestamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.999Z07:00") }

@@ -38,9 +38,9 @@ type Standing struct {
 
 // Sweeper deletes the objects that nothing needs. It is not safe for concurrent use.
 type Sweeper struct {
-	client  *Client
-	grace   time.Duration
-	extents map[Ref]extent // of the unused objects that the last sweep has spared
+	client *Client
+	grace  time.Duration
+	memory memory
 }
 
 // NewSweeper returns a sweeper with a time of grace.
@@ -54,15 +54,15 @@ func (c *Client) NewSweeper(grace time.Duration) *Sweeper { return &Sweeper{clie
 //   - those that own needs, or another published root
 //   - those that their ancestors within that time have shown, for nodes with an outdated head and for [Client.At]
 //   - those that were written since, or for a later commit than own, which may belong to a draft
-//   - those that were replaced after the known commit, and those that a lost page may list: see spared.go
+//   - those that a node without the later commits may need, and those that a lost page may list: see spared.go
 //
 // Only the clock of the bucket counts, so a wrong clock of a node deletes nothing.
 func (w *Sweeper) Sweep(ctx context.Context, own *Root, known int64) (Swept, error) {
 	s := sweep{Client: w.client, own: own, needed: map[Ref]bool{}, isComplete: map[Ref]bool{}}
-	s.spared = spared{known: known, former: w.extents, extents: map[Ref]extent{}}
+	s.spared = spared{known: known, before: w.memory, learned: memory{map[Ref]extent{}, map[Ref]bool{}}}
 	err := s.run(ctx, w.grace)
 	if err == nil {
-		w.extents = s.extents
+		w.memory = s.learned
 	}
 	return s.Swept, err
 }
@@ -118,7 +118,8 @@ func (c *Client) survey(ctx context.Context, own *Root) (s Standing, others, own
 	s.owner = owners.of(own.Log)
 	s.IsOwner = s.owner == own.Branch
 	for _, l := range heads {
-		if l.ID == own.Writer || own.descendsFrom(l.Ref) { // a later root of its writer needs only later objects besides
+		// A later root of the same writer needs only later objects besides.
+		if l.ID == own.Writer || own.descendsFrom(l.Ref) {
 			owned = append(owned, l)
 		} else {
 			others, s.writers = append(others, l), append(s.writers, l.ID)
@@ -174,13 +175,9 @@ func (s *sweep) markHeads(ctx context.Context, all []listed) error {
 	err := s.mark(ctx, s.own, asOwn)
 	s.Missing, s.inventory = s.inventory.lacks, nil
 	for i := 0; i < len(s.Others) && err == nil; i++ {
-		err = s.markOther(ctx, s.Others[i].Root)
+		err = s.mark(ctx, s.Others[i].Root, asPublished)
 	}
 	return err
-}
-
-func (s *sweep) markOther(ctx context.Context, other *Root) error {
-	return s.mark(ctx, other, asPublished)
 }
 
 // role is the reason for which the objects of a root stay.
@@ -301,6 +298,9 @@ var errNewHead = errors.New("another head was published during the sweep, which 
 // listed again after that, because another store may just have begun with one of those roots.
 func (s *sweep) deleteUnneeded(ctx context.Context, all []listed, since time.Time) error {
 	last, err := s.markRecent(ctx, all, since)
+	if err == nil && s.known < last {
+		err = s.markUnpublished(ctx, all)
+	}
 	if err != nil {
 		return err
 	}

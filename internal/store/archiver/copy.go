@@ -105,6 +105,21 @@ func (a *Archiver) Join(origin archived.Origin) error {
 	return a.savePlace()
 }
 
+// lacksLocalMessages reports whether a root lacks messages below its end that the log has. The root that stands in for
+// that of an old backup lacks those which the original has removed since. They would go with their segments.
+func (w *writer) lacksLocalMessages(ctx context.Context, r *archived.Root) bool {
+	for q := range w.queues {
+		low, _, failure := q.Bounds(ctx)
+		next, err := numberAt(ctx, q, r.End)
+		if theirs, exists := r.Queues[q.Name()]; failure == nil && err == nil && low < next {
+			if !exists || theirs.First > low {
+				return r.Start < r.End
+			}
+		}
+	}
+	return false
+}
+
 // beginning is where the term of a master has begun.
 type beginning struct {
 	head   archived.Head
@@ -115,9 +130,9 @@ type beginning struct {
 // errUndispatched postpones checkAhead.
 var errUndispatched = errors.New("the queues do not have the whole log yet")
 
-// checkAhead sets a condition if a successor of a head has messages that this log lacked at a physical offset. The next
-// messages of this log get their offsets. It ignores the heads of one writer.
-func (a *Archiver) checkAhead(ctx context.Context, h archived.Head, own archived.ID, end int64) (isAhead bool, _ error) {
+// checkAhead reports whether a successor of a head has messages that this log lacked at a physical offset, and sets a
+// condition for that. The next messages of this log get their offsets. It ignores the heads of one writer.
+func (a *Archiver) checkAhead(ctx context.Context, h archived.Head, own archived.ID, end int64) (bool, error) {
 	successors, err := a.client.Successors(ctx, h, own)
 	if err != nil {
 		return false, err

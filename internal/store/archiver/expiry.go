@@ -113,8 +113,8 @@ func (w *writer) reportReturn(ctx context.Context, messages int64, skips []archi
 func (w *writer) warnOfExpiry() {
 	var cause error
 	if at, age, hidden, ok := w.base.LargeExpiry(); ok {
-		const format = "most of the archive has expired at a start: %d messages, by the age %v; if that is a mistake, " +
-			"restart with the right Options.Archive.MaxAge before %s, and they return"
+		const format = "most of the archive has expired at a start: %d messages, by the age %v; " +
+			"if that is a mistake, restart with the right Options.Archive.MaxAge before %s, and they return"
 		cause = fmt.Errorf(format, hidden, age, at.Add(w.options.Grace).UTC().Format(time.RFC3339))
 	}
 	w.options.Health.Update(health.ArchiveExpired, "", cause)

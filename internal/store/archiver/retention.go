@@ -21,6 +21,9 @@ func (a *Archiver) Coverage(ctx context.Context) retention.Coverage {
 		if r := a.loaded.Load(); r != nil && r.IsOf(head) { // the bucket may lack the last uploads
 			c.End = r.End
 		}
+		if a.pendingOrigin().Branch != 0 { // its first root may need the log: see lacksLocalMessages
+			c.End = min(c.End, o.Log.Min())
+		}
 		// Without a bucket the store cannot serve archived messages, so it keeps those that it still has.
 		c.Frees = o.Bucket != nil && (o.FreeSegments || head.Log.FreesSegments())
 	}

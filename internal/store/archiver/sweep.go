@@ -153,8 +153,8 @@ func (s *sweeper) describeUnswept(members []sources.Member) error {
 		}
 	}
 	if len(lacking) > 0 {
-		const format = "%d replaced objects stay in the bucket with their removed messages, because %s would need them " +
-			"as the master: start that node, or give it up with Node.GiveUpSource if it is lost"
+		const format = "%d replaced objects stay in the bucket with their removed messages, because %s " +
+			"would need them as the master: start that node, or give it up with Node.GiveUpSource if it is lost"
 		causes = append(causes, fmt.Errorf(format, s.last.Held, sources.Names(lacking)))
 	}
 	if s.last.Undeleted > 0 {

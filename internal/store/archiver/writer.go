@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -218,6 +219,11 @@ func (w *writer) begin(ctx context.Context) error {
 		w.setOrigin(archived.Origin{}) // a copy has no original in a new archive
 	}
 	base, err := w.loadRoot(ctx, head)
+	if err == nil && w.pendingOrigin().Branch != 0 && w.lacksLocalMessages(ctx, base) {
+		shorter := head
+		shorter.End = max(logMin, head.Start) // the rest is uploaded again
+		base, err = w.loadRoot(ctx, shorter)
+	}
 	if err != nil {
 		return err
 	}
@@ -251,6 +257,7 @@ func (w *writer) change(ctx context.Context, edit func(context.Context, *archive
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // first, so that the uploads of a failed draft end
 	d.SegmentSize, w.onRecord = o.Log.SegmentSize(), nil
+	began := time.Now()
 	if err := edit(ctx, d); err != nil {
 		return err
 	}
@@ -261,12 +268,25 @@ func (w *writer) change(ctx context.Context, edit func(context.Context, *archive
 	}
 	if d.IsChanged {
 		r, err := d.Write(ctx, w.id)
+		if err == nil && time.Since(began) > o.Grace/2 {
+			err = w.checkUploads(ctx, r)
+		}
 		if err != nil {
 			return err
 		}
 		w.unrecorded = r
 	}
 	return w.finish(ctx)
+}
+
+// checkUploads returns an error if a root lacks one of its new objects. An outage can hold a draft up for so long that
+// another master takes them for unused.
+func (w *writer) checkUploads(ctx context.Context, r *archived.Root) error {
+	lacks, err := w.client.Lacks(ctx, r)
+	if i := slices.IndexFunc(lacks, func(l archived.Lack) bool { return l.Commit == r.Root.Commit }); i >= 0 {
+		return fmt.Errorf("%s was deleted during its upload, which is repeated", lacks[i].Key)
+	}
+	return err
 }
 
 // addConfig adds the topics, groups and offsets to a draft.

@@ -41,8 +41,8 @@ type Node struct {
 	End int64 `json:"end,omitempty"`
 	// IsAbsent is set if the master has no connection with it. Releases up to 0.6 do not set it.
 	IsAbsent bool `json:"absent,omitempty"`
-	// Commit is the last change of the archive whose record it is known to have. IsExpected is set if it counts as given
-	// up only because it has long been absent. Releases up to 0.6 drop both: see archive.go.
+	// Commit is the last change of the archive whose record it is known to have. IsExpected is set if it counts as
+	// given up only because it has long been absent. Releases up to 0.6 drop both: see archive.go.
 	Commit     int64 `json:"commit,omitempty"`
 	IsExpected bool  `json:"expected,omitempty"`
 }
