@@ -167,14 +167,11 @@ func TestStartOverForgetsTheAdoption(t *testing.T) {
 	}
 }
 
-// A node that waited here could not end its connection, and so would never get a record.
-func TestDispatchOfAnEmptyLogThatBeginsLaterDoesNotWait(t *testing.T) {
+// A node that waited here could not end its connection, and so would never get a further record.
+func TestDispatchDoesNotWaitInALogThatBeginsLateAndShowsNothing(t *testing.T) {
 	master, slave := expiredMaster(t), newSlave(t, t.TempDir())
-	must(t, slave.Replica().StartOver(t.Context()))
-	begin := master.Stats().Min
-	numbering, err := master.Replica().Numbering(t.Context(), begin)
-	must(t, err)
-	must(t, slave.Replica().AdoptNumbering(t.Context(), begin, numbering))
+	must(t, slave.Replica().SetVisibleLimit(0))
+	replicate(t, slave, master, master.Stats().Written)
 	waitfor.Call(t, "dispatch", slave.Dispatch)
 }
 
