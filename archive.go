@@ -82,7 +82,7 @@ import (
 //
 //   - a quarter (256 MiB) for cached parts of objects and of the catalogue
 //   - half (512 MiB) for records that wait for their readers, which includes those fetched from slaves
-//   - at a master, about six objects (200 MiB) for uploads and rewrites. An object has a 32nd, from 1 MiB to 32 MiB.
+//   - at a master, about six objects (200 MiB) for uploads and rewrites. An object has a 32nd, from 2 MiB to 32 MiB.
 //
 // The root of the catalogue is in memory, too, and grows with the numbers of queues and objects.
 type Archive struct {

@@ -10,7 +10,7 @@ import (
 
 // An upload that lags reads the log from the disk, and takes that bandwidth from appends and replays.
 func TestUploadReadsTheLogOnce(t *testing.T) {
-	const objects, objectSize, largeBody = 8, 1 << 20, 4000
+	const objects, objectSize, largeBody = 8, 2 << 20, 4000
 	r := newRig(t, func(o *warmlog.Options) {
 		o.SegmentSize, o.QueueFileSize, o.ReadAheadBytes = 16*objectSize, 0, 32*objectSize
 		o.Retention, o.Archive = warmlog.Retention{}, warmlog.Archive{}

@@ -21,8 +21,9 @@ import (
 
 const (
 	// An object has this part of the budget, within bounds. The builder and each upload take that much memory.
+	// A reader of one topic makes two requests for each object, so smaller ones would use up the requests of a volume.
 	objectShare                  = 8
-	minObjectSize, maxObjectSize = 1 << 20, 32 << 20
+	minObjectSize, maxObjectSize = 2 << 20, 32 << 20
 	// A draft ends with the segment in which it reaches this many objects, so that retention can go on.
 	draftObjects = 16
 	// idleTime is how long an unused builder keeps its memory.
