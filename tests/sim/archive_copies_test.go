@@ -285,8 +285,9 @@ func (c *storeCopy) checkKept() {
 		_, all, err := q.read(c.store, q.id)
 		want := c.kept[q]
 		isExcused := false
-		// The copy also inherits the limits of a topic.
-		for len(want) > len(all) && q.expires != nil {
+		// The copy also inherits the limits of a topic. And a long log has messages that have expired in the archive,
+		// which go with their segments.
+		for len(want) > len(all) && (q.expires != nil || c.r.archive.lack(q.topic, want[0].place) != unwarranted) {
 			want, isExcused = want[1:], true
 		}
 		if c.r.judges("copy-keeps", isExcused); err != nil || !slices.Equal(all, want) {

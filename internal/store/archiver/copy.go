@@ -1,6 +1,7 @@
 package archiver
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -105,16 +106,19 @@ func (a *Archiver) Join(origin archived.Origin) error {
 	return a.savePlace()
 }
 
-// lacksLocalMessages reports whether a root lacks messages below its end that the log has. The root that stands in for
-// that of an old backup lacks those which the original has removed since. They would go with their segments.
+// lacksLocalMessages reports whether a root lacks messages between its Start and End that the log has. The root that
+// stands in for that of an old backup lacks those which the original has removed since. They would go with their
+// segments.
 func (w *writer) lacksLocalMessages(ctx context.Context, r *archived.Root) bool {
 	for q := range w.queues {
 		low, _, failure := q.Bounds(ctx)
-		next, err := numberAt(ctx, q, r.End)
-		if theirs, exists := r.Queues[q.Name()]; failure == nil && err == nil && low < next {
-			if !exists || theirs.First > low {
-				return r.Start < r.End
-			}
+		first, errFirst := numberAt(ctx, q, max(r.Start, w.options.Log.Min()))
+		next, errNext := numberAt(ctx, q, r.End)
+		if first = max(first, low); cmp.Or(failure, errFirst, errNext) != nil || first >= next {
+			continue // the upload reports an error
+		}
+		if theirs, exists := r.Queues[q.Name()]; !exists || theirs.First > first {
+			return true
 		}
 	}
 	return false
