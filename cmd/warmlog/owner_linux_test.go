@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -35,16 +36,21 @@ func give(t *testing.T, dir string, to fsutil.Owner) string {
 // wantOwner checks the owner of all files in a directory, except for those with some names.
 func wantOwner(t *testing.T, dir string, want fsutil.Owner, except ...string) {
 	t.Helper()
-	storetest.Must(t, filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
+	storetest.Must(t, checkOwner(dir, want, except...))
+}
+
+// checkOwner returns the error of wantOwner.
+func checkOwner(dir string, want fsutil.Owner, except ...string) error {
+	return filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
 		info, err := e.Info()
 		if err == nil && (fsutil.OwnerOf(info) == want) == slices.Contains(except, e.Name()) {
-			t.Errorf("%s belongs to %v, and the directory should to %v", path, fsutil.OwnerOf(info), want)
+			return fmt.Errorf("%s belongs to %v, and the directory should to %v", path, fsutil.OwnerOf(info), want)
 		}
 		return err
-	}))
+	})
 }
 
 // storeOf returns a closed store with several segments.
