@@ -27,6 +27,7 @@ func (s *Store) startLoops() {
 		s.done.Go(func() { s.checkpoints.SyncLoop(ctx) })
 		s.done.Go(func() { s.reserve.AdjustLoop(ctx) })
 		s.done.Go(func() { s.probeLoop(ctx) })
+		s.done.Go(func() { s.backlog.Loop(ctx) })
 		s.done.Go(func() { s.health.MeasureLoop(ctx, s.retention.DiskLimits, s.retention.Wake) })
 		if s.recovered.End > 0 && (s.retention.Limits().DeletesAnything() || s.view.MayHaveRemoved()) {
 			s.retention.Wake()
@@ -91,9 +92,11 @@ func (s *Store) keepThreshold(ctx context.Context) {
 	}
 }
 
-// advanceFresh updates which part of the log counts as just written: see [commitlog.Log.Step].
+// advanceFresh updates which part of the log counts as just written: see [commitlog.Log.Step]. It also tells the
+// backlog cache that the log may have grown.
 func (s *Store) advanceFresh() {
 	if !s.readOnly {
 		s.log.Step(s.appender.End())
+		s.backlog.Notify()
 	}
 }

@@ -162,7 +162,7 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 		Fetched: s.fetched, Supply: s.supply, Prefetch: s.prefetch, History: &s.history, Fetcher: fetcher,
 		Archive: s.archiver, IsNode: s.groups != nil, LocalBounds: s.localBounds, LocalMessages: s.localMessages,
 		KnowsDispatched: !s.readOnly || s.recovered.Plan.TrustState, InCallback: s.acks.inCallback,
-		IsPausedByUser: s.isPausedByUser,
+		IsPausedByUser: s.isPausedByUser, BacklogCache: s.backlog,
 	})
 	if !s.readOnly { // the conditions must be right from the first question on
 		_, _ = s.health.Measure(s.retention.DiskLimits) // MeasureLoop reports an error
@@ -195,13 +195,16 @@ func (s *Store) openLog() error {
 	}
 	if !s.readOnly {
 		s.reserve = reserve.Open(s.paths)
+		if s.backlog != nil {
+			s.reserve.SetCache(s.backlog)
+		}
 		s.reserve.Loosen()
 	}
 	s.files = segments.Files{Log: s.log, Paths: s.paths, Clock: o.Clock, Note: s.notes.add}
 	s.records = segments.Reader{Log: s.log, Corrupt: &s.corrupt, DropBehind: o.DropBehind, AwaitRepair: s.awaitRepair}
 	s.readAhead = readahead.New(s.log, readahead.Options{
 		Direct: true, Observe: s.observers.coldRead, ReadingQueues: mapfile.CopiesOf(s.cache).Loading,
-		Disk: mapfile.DiskOf(s.cache),
+		Disk: mapfile.DiskOf(s.cache), Sorted: s.backlog,
 	})
 	log := &cachedLog{s.log, s}
 	s.fetched = remote.New(log, o.Logger)
@@ -223,6 +226,7 @@ func (s *Store) openParts(previous layout.Checkpoint) error {
 	o := &s.options
 	s.health = health.New(health.Options{
 		Paths: s.paths, Log: s.log, Clock: o.Clock, Logger: o.Logger, Failed: o.Events.Failed,
+		DropCache: s.reserve.DropCache,
 	})
 	var err error
 	s.tombstones, err = tombstone.Open(tombstone.Options{
@@ -244,7 +248,8 @@ func (s *Store) openParts(previous layout.Checkpoint) error {
 		QueueFileSize: o.QueueFileSize, NewQueueFileSize: s.newQueueFileSize, DelayLevels: o.DelayLevels,
 		Indexer: s.indexer, Rewinds: rewindList, DropBehind: o.DropBehind,
 		Waiters: s.waiters, Health: s.health, Logger: o.Logger, Closed: &s.closed,
-		Role: s.reader.Role, Truncated: s.readAhead.Reset, Background: s.rebuildLater, Deleted: s.deletions.applied,
+		Role: s.reader.Role, Background: s.rebuildLater, Deleted: s.deletions.applied,
+		Truncated:  func(from int64) { s.forgetBytes(from, math.MaxInt64) },
 		TrimQueue:  consumequeue.Named{Topic: JournalTopic, ID: work.TrimQueue},
 		TopicQueue: consumequeue.Named{Topic: JournalTopic, ID: work.SettingsQueue},
 	})
@@ -334,6 +339,7 @@ func (s *Store) startWriting(ctx context.Context) error {
 		_ = s.appender.Close() // nothing was appended
 		return err
 	}
+	s.startBacklogCache()
 	s.archiver.RaiseFormat()
 	s.recountInodes(ctx)
 	s.reserve.Adjust()

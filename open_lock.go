@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/backlogcache"
 	"github.com/warmlog/warmlog/internal/store/checkpoint"
 	"github.com/warmlog/warmlog/internal/store/recovery"
 	"github.com/warmlog/warmlog/internal/store/snapshot"
@@ -27,6 +28,7 @@ func (s *Store) lockStore(ctx context.Context) error {
 			return err
 		}
 	}
+	s.backlog = backlogcache.Open(s.paths, s.options.BacklogCacheBytes, s.options.Logger)
 	s.state, err = checkpoint.OpenStateFile(s.paths, s.options.Logger)
 	if err != nil {
 		return err

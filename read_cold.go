@@ -8,6 +8,8 @@ import (
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/readahead"
+	"github.com/warmlog/warmlog/internal/store/backlogcache"
+	"github.com/warmlog/warmlog/internal/store/parts"
 )
 
 const (
@@ -19,6 +21,8 @@ const (
 	queueShare = 4
 	// Records from slaves may take this part of the budget in addition. While a master fetches, it reads little itself.
 	fetchShare = 2
+	// So may the blocks of the backlog cache. While a group reads those, it needs no read-ahead of the log.
+	backlogShare = 2
 )
 
 // ColdStats describe the reads of messages that were not in the page cache. The counts begin at Open.
@@ -40,6 +44,13 @@ type ColdStats struct {
 	FetchedBytes  int64 // of the records that slaves have supplied, with those that were requested ahead
 	FetchFailures int64 // requests that have failed, or whose answer was late
 	FetchMemory   int64 // bytes that fetched records take now, in addition to Memory; about half of Budget at most
+
+	// The backlog cache has the unread records of lagging groups side by side: see Options.BacklogCacheBytes. The
+	// figures above do not include its reads.
+	CacheBytes        int64 // on disk now
+	CacheHitBytes     int64 // of the records that readers have received from it
+	CacheWrittenBytes int64
+	CacheMemory       int64 // bytes that its reads take now, in addition to Memory; about half of Budget at most
 
 	// While the log is being synced, reads of backlogs leave a part of the disk to the syncs. That concerns consumers,
 	// followers, rebuilds, searches and snapshots. They never stop: they get 2.5 MB a second even if a sync hangs.
@@ -83,22 +94,42 @@ func (s *Store) applyReadAheadBudget() {
 	mapfile.CopiesOf(s.cache).SetLimit(max(budget/queueShare, 1))
 	s.readAhead.SetBudget(budget - budget/queueShare)
 	s.fetched.SetBudget(budget / fetchShare)
+	s.backlog.SetMemory(budget / backlogShare)
+}
+
+// startBacklogCache passes the parts of a recovered store to its backlog cache.
+func (s *Store) startBacklogCache() {
+	s.backlog.Start(backlogcache.Store{
+		Log: s.log, Files: s.cache, Dispatched: s.dispatch.Offset, Threshold: s.threshold.Bytes,
+		MinHorizon: parts.SetupOf(&s.options).MinHorizon, Positions: s.retention.Positions,
+		Limits: s.retention.DiskLimits, Failure: s.health.Failure,
+	}, s.recovered.End)
+}
+
+// forgetBytes drops all copies of the log between two physical offsets, because its bytes have changed there.
+func (s *Store) forgetBytes(from, to int64) {
+	s.readAhead.Reset()
+	s.backlog.Forget(from, to)
 }
 
 func (s *Store) coldStats() ColdStats {
 	st, disk := s.readAhead.Stats(), mapfile.DiskOf(s.cache).Stats()
-	fetched := s.fetched.Stats()
+	fetched, cached := s.fetched.Stats(), s.backlog.Stats()
 	return ColdStats{
-		Budget:         s.readAheadBudget(),
-		Memory:         st.Memory + mapfile.CopiesOf(s.cache).Size(),
-		Reads:          st.Reads,
-		ReadBytes:      st.ReadBytes,
-		DeliveredBytes: st.DeliveredBytes,
-		FetchedBytes:   fetched.Bytes,
-		FetchFailures:  fetched.Failures,
-		FetchMemory:    fetched.Memory,
-		Slowed:         disk.IsSlowed,
-		SlowedTime:     disk.Slowed,
-		DirectFallback: mapfile.DirectFallback(s.cache),
+		Budget:            s.readAheadBudget(),
+		Memory:            st.Memory + mapfile.CopiesOf(s.cache).Size(),
+		Reads:             st.Reads,
+		ReadBytes:         st.ReadBytes,
+		DeliveredBytes:    st.DeliveredBytes,
+		FetchedBytes:      fetched.Bytes,
+		FetchFailures:     fetched.Failures,
+		FetchMemory:       fetched.Memory,
+		CacheBytes:        cached.Bytes,
+		CacheHitBytes:     cached.HitBytes,
+		CacheWrittenBytes: cached.WrittenBytes,
+		CacheMemory:       cached.Memory,
+		Slowed:            disk.IsSlowed,
+		SlowedTime:        disk.Slowed,
+		DirectFallback:    mapfile.DirectFallback(s.cache),
 	}
 }

@@ -100,7 +100,7 @@ func (s *Store) openRepairer() *repair.Repairer {
 		Files: s.files, Appender: s.appender, Dispatcher: s.dispatch, Checkpoints: s.checkpoints, State: s.state,
 		Corrupt: &s.corrupt, Health: s.health, Logger: s.options.Logger,
 		WhileOpen: s.whileOpen, Alone: s.whileAlone, AppendRaw: s.Replica().AppendRaw,
-		IsIndexed: s.isIndexed, Overwritten: s.readAhead.Reset, Found: s.reader.Distrust, Repaired: s.renewDerived,
+		IsIndexed: s.isIndexed, Overwritten: s.forgetBytes, Found: s.reader.Distrust, Repaired: s.renewDerived,
 		SourcesOf: s.view.Sources().Having,
 	})
 	return s.repairer

@@ -21,6 +21,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/topicwatch"
 	"github.com/warmlog/warmlog/internal/store/age"
 	"github.com/warmlog/warmlog/internal/store/archiver"
+	"github.com/warmlog/warmlog/internal/store/backlogcache"
 	"github.com/warmlog/warmlog/internal/store/checkpoint"
 	"github.com/warmlog/warmlog/internal/store/dedup"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
@@ -65,6 +66,7 @@ import (
 //	repair      the replacement of corrupt records by the bytes of a replica
 //	archiver    uploads and expiry at a master, and the archive as a source
 //	dedup       the unique keys of the newest records
+//	backlogcache  the unread records of lagging groups, sorted by queue
 
 // Store is an open store. Its methods may be called concurrently. The overview of the package names the call for each
 // common task. These are all methods, by purpose:
@@ -127,7 +129,8 @@ type Store struct {
 	retention   *retention.Manager
 	work        *work.Ledger
 	repairer    *repair.Repairer
-	window      *dedup.Window // also nil without Options.Deduplication
+	window      *dedup.Window       // also nil without Options.Deduplication
+	backlog     *backlogcache.Cache // also nil if Options.BacklogCacheBytes is negative
 
 	writtenTrims writtenTrims
 	deletions    deletionState

@@ -120,6 +120,7 @@ func (s *State) oldestOf(k Key) work.Position {
 	if oldest, ok := s.tables[k].LowestID(); ok {
 		p.Offset = min(p.Offset, oldest)
 	}
+	p.Taken = cursor.Value - p.Offset
 	p.Unsaved = p.Offset - s.unsaved.oldestLogged(k, p.Offset)
 	return p
 }

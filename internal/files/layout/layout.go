@@ -79,6 +79,7 @@ func (s Store) Replication() string     { return s.in("warmlog/replication") }
 func (s Store) Snapshot() string        { return s.in("warmlog/snapshot") }
 func (s Store) Adopted() string         { return s.in("warmlog/adopted") }
 func (s Store) Reserve() string         { return s.in("warmlog/reserve") }
+func (s Store) BacklogCache() string    { return s.in("warmlog/backlog-cache") }
 func (s Store) Lost() string            { return s.in("warmlog/lost") }
 func (s Store) Quarantine() string      { return s.in("warmlog/quarantine") }
 

@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/pagecache"
 )
 
 // DropBehind makes all reads of a cache's files cold reads that skip holes, until the caller calls end. It is for tools
@@ -22,6 +23,13 @@ func (w *watch) dropsBehind() bool { return w != nil && w.tools.Load() > 0 }
 // cache as it was, and skips holes. It waits for the disk like [ReadPaced], until ctx ends. The cache has a prober.
 func ColdReader(ctx context.Context, c *Cache, f *os.File) io.ReaderAt {
 	return &coldReader{ctx: ctx, cache: c, file: f, data: c.Prober().DropBehind(f)}
+}
+
+// EvictRange writes a range of a file to the disk, and removes it from the page cache.
+func EvictRange(f *os.File, from, to int64) error {
+	err := fsutil.WriteOut(f, from, to-from)
+	pagecache.Drop(f, [][2]int64{{from, to}})
+	return err
 }
 
 type coldReader struct {

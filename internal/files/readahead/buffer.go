@@ -26,7 +26,7 @@ var buffers [21]sync.Pool
 
 // NewBuffer returns a buffer of n bytes of unspecified content, aligned for direct reads.
 func NewBuffer(n int64) *Buffer {
-	class := bits.Len(uint(n-1) / minBuffer)
+	class := classOf(n)
 	b, _ := buffers[class].Get().(*Buffer)
 	if b == nil {
 		// One byte is not used: a batch joins adjacent records into one slice, which must not span two allocations.
@@ -36,6 +36,11 @@ func NewBuffer(n int64) *Buffer {
 	b.Bytes, b.intact = b.memory[:n:n], 0
 	return b
 }
+
+func classOf(n int64) int { return bits.Len(uint(n-1) / minBuffer) }
+
+// MemoryFor returns the result of [Buffer.Memory] for a buffer of n bytes.
+func MemoryFor(n int64) int64 { return minBuffer<<classOf(n) + minBuffer }
 
 // Memory returns the bytes that the buffer takes, which can be twice as many as it contains.
 func (b *Buffer) Memory() int { return len(b.memory) + minBuffer } // with its alignment

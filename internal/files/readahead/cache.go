@@ -15,6 +15,7 @@ const idleTime = 2 * time.Second
 // Cache reads the records of one log from disk. Its methods may be called concurrently.
 type Cache struct {
 	disk      *disk
+	sorted    Sorted       // can be nil
 	rations   iosched.Line // see rationed
 	loads     sync.WaitGroup
 	delivered atomic.Int64 // bytes
@@ -46,6 +47,8 @@ type Options struct {
 	Observe func(bytes int, took time.Duration)
 	// ReadingQueues reports whether a reader waits for the file of its queue. It must not block, and can be nil.
 	ReadingQueues func() bool
+	// Sorted is asked first for the records of a queue. It can be nil.
+	Sorted Sorted
 }
 
 // New returns an empty cache.
@@ -53,7 +56,7 @@ func New(log Log, o Options) *Cache {
 	if o.ReadingQueues == nil {
 		o.ReadingQueues = func() bool { return false }
 	}
-	c := &Cache{disk: newDisk(log, o), budget: o.Budget, batches: map[batchKey]*batch{}}
+	c := &Cache{disk: newDisk(log, o), sorted: o.Sorted, budget: o.Budget, batches: map[batchKey]*batch{}}
 	c.rations.Limit = maxRationed
 	c.spread.Store(o.Budget / spreadShare)
 	c.streams = streams{costs: &c.disk.costs, readingQueues: o.ReadingQueues, queues: map[Name]*queueStreams{}}

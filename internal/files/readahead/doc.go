@@ -23,6 +23,7 @@
 // # Files
 //
 //	read.go, lookup.go     the steps of a read by queue, and by physical offset
+//	sorted.go              asks the backlog cache first
 //	pins.go, copy.go       pin the extents of a reader; copy and verify its records
 //	stream.go, streams.go  where the readers are, how fast they move, and which part of the log each one claims
 //	convoy.go              keeps fast readers of one scan together

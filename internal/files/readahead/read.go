@@ -28,6 +28,9 @@ func (c *Cache) Read(ctx context.Context, r *Request) (buf *Buffer, n int, err e
 		return c.readUncached(ctx, r.Name, seg, spans[:1])
 	}
 	need := min(r.Need, len(spans))
+	if buf, n := c.readSorted(ctx, r.Name, spans, need); buf != nil {
+		return buf, n, nil
+	}
 	p, covered, ahead := c.enter(ctx, r, seg, spans, need)
 	defer func() { c.leave(p.s, r, n) }()
 	if p.hasRation {

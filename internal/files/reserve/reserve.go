@@ -98,9 +98,11 @@ type Reserve struct {
 	files, queues, trims, log file
 	// secured are the files that appends wait for. A separate disk of the queues must not delay appends, so its file
 	// follows the need in the background.
-	secured []*file
-	spares  spares
-	charged chan struct{} // wakes AdjustLoop when more inodes are needed
+	secured          []*file
+	spares           spares
+	cache            Cache // can be nil
+	isCacheBesideLog bool
+	charged          chan struct{} // wakes AdjustLoop when more inodes are needed
 
 	base      int64        // see baseBlocks
 	filesNeed atomic.Int64 // base, and what depends on the number of queues
@@ -253,9 +255,11 @@ func (r *Reserve) Secure() error {
 	return nil
 }
 
-// DropSlack frees the space that entries and headroom hold beyond their need, and reports whether there was any. The
-// small files and the trims keep theirs: it covers what Open and Close use up on a full disk, and whole blocks.
+// DropSlack frees the cache, and the space that entries and headroom hold beyond their need. It reports whether there
+// was any. The small files and the trims keep theirs: it covers what Open and Close use up on a full disk, and whole
+// blocks.
 func (r *Reserve) DropSlack() (freed bool) {
+	freed = r.DropCache() > 0
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, f := range r.secured {
@@ -369,6 +373,9 @@ func (r *Reserve) SpendOnQueues(operation func() error) error {
 
 func (r *Reserve) spendAll(operation func() error, inodesToKeep int64) error {
 	err := operation()
+	if fsutil.NoSpace(err) && r.DropCache() > 0 {
+		err = operation()
+	}
 	if r == nil || !fsutil.NoSpace(err) {
 		return Classified(err)
 	}

@@ -78,8 +78,8 @@ type Options struct {
 	Closed *atomic.Bool
 	// Role returns the present role of the store.
 	Role func() getmessage.Role
-	// Truncated is called when physical offsets can be used again. The store drops its copies of the log.
-	Truncated func()
+	// Truncated is called when the physical offsets from one on can be used again. The store drops its copies of them.
+	Truncated func(from int64)
 	// Deleted, if not nil, gets the tombstones of each deletion record that readers of a writable store now see, except
 	// during the replay. It is called with locks held.
 	Deleted func([]consumequeue.Deletion)

@@ -57,7 +57,7 @@ func (d *Dispatcher) TruncateHidden(ctx context.Context, off int64, cutLog func(
 		if err := d.appender.Truncate(ctx, off, cutLog); err != nil {
 			return err
 		}
-		d.options.Truncated()
+		d.options.Truncated(off)
 		d.tombstones.Abandon(off)
 		d.limitPending(off)
 		return index.Truncate(off) // another engine may have indexed them

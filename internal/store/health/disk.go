@@ -133,6 +133,11 @@ func (m *Monitor) measureSettled(l DiskLimits) ([]disk, error) {
 	if err != nil || len(disks) == 0 {
 		return disks, err
 	}
+	if freed := m.dropCache(disks, l); freed > 0 {
+		if disks, err = m.awaitFreed(disks[0].Used-freed/2, true); err != nil || len(disks) == 0 {
+			return disks, err
+		}
+	}
 	if m.LacksSpace() || slices.ContainsFunc(disks, func(d disk) bool { return d.isNear(l) }) {
 		for _, d := range disks {
 			if err := fsutil.SettleUsage(d.dir); err != nil {
@@ -147,6 +152,16 @@ func (m *Monitor) measureSettled(l DiskLimits) ([]disk, error) {
 		m.lastMeasured = measurement{used: disks[0].Used, logMin: logMin, logEnd: logEnd}
 	}
 	return disks, err
+}
+
+// dropCache deletes the backlog cache if a disk exceeds any limit, and returns the freed bytes. The cache shrinks long
+// before that, unless another process has filled the disk at once, or the limit is new.
+func (m *Monitor) dropCache(disks []disk, l DiskLimits) (freed int64) {
+	exceeds := func(d disk) bool { return d.isNear(l) || d.exceeds(l.WarnAbove, true) }
+	if m.options.DropCache == nil || !slices.ContainsFunc(disks, exceeds) {
+		return 0
+	}
+	return m.options.DropCache()
 }
 
 // awaitFreed measures the disks. After a deletion it waits a short time for the use of the log's disk to fall to a

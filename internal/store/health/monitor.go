@@ -41,6 +41,8 @@ type Options struct {
 	Logger *slog.Logger
 	// Failed receives the first failure of the store. It may be nil.
 	Failed func(error)
+	// DropCache is [reserve.Reserve.DropCache]. It may be nil.
+	DropCache func() (freed int64)
 }
 
 // Monitor owns the conditions of a store. Its methods may be called concurrently, except for Start.

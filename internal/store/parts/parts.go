@@ -18,6 +18,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/internal/store/archiver"
+	"github.com/warmlog/warmlog/internal/store/backlogcache"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/repair"
@@ -105,6 +106,8 @@ type Parts struct {
 	IsNode bool
 	// Fetched has the records that the store gets from its slaves and its archive.
 	Fetched *remote.Cache
+	// BacklogCache is nil in a read-only store, and if it is switched off.
+	BacklogCache *backlogcache.Cache
 	// Supply answers such a request at a slave. It appends the records to an empty buffer.
 	Supply func(ctx context.Context, r *remote.Request, buffer []byte) (remote.Answer, error)
 	// Prefetch is the [remote.Prefetcher] of the store.

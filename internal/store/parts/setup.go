@@ -16,6 +16,8 @@ type Setup struct {
 	PausesForStart bool
 	// ManualRetention leaves all runs of retention to Store.Retain. Only tests set it.
 	ManualRetention bool
+	// MinHorizon is backlogcache.Store.MinHorizon. Only tests set it.
+	MinHorizon int64
 	// Groups is nil unless the store belongs to a node.
 	Groups Groups
 	// Catalog is nil unless the store belongs to a node of package node.

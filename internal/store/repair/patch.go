@@ -136,7 +136,7 @@ func (r *Repairer) apply(source string, theirs *excerpt, c comparison) error {
 		err := r.list.Add(listed)
 		if err == nil {
 			err = r.o.Files.Overwrite(seg, p.from, theirs.bytes(p.span))
-			r.o.Overwritten()
+			r.o.Overwritten(p.from, p.to)
 			r.markPatched(p.from)
 		}
 		if err != nil {

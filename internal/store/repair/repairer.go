@@ -54,8 +54,8 @@ type Options struct {
 	AppendRaw func(ctx context.Context, off int64, b []byte) error
 	// IsIndexed reports whether the index has the keys of a record.
 	IsIndexed func(ctx context.Context, v *message.View) bool
-	// Overwritten is called after bytes of the log have changed. The store drops its copies of them.
-	Overwritten func()
+	// Overwritten is called after the log has changed between two physical offsets. The store drops its copies of them.
+	Overwritten func(from, to int64)
 	// Repaired is called when the queues have the repaired records between two physical offsets, before waiting
 	// readers continue. The store renews the other state that it has derived from the log.
 	Repaired func(ctx context.Context, from, to int64) error

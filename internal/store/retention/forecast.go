@@ -27,7 +27,7 @@ func (m *Manager) diskBytes(l *Limits) int64 {
 	if err != nil || usage.All == 0 {
 		return unlimited
 	}
-	room := usage.All/100*int64(l.DeleteAbove) - usage.Used
+	room := usage.All/100*int64(l.DeleteAbove) - usage.Used + m.options.Reserve.CacheBytes()
 	for _, segment := range m.options.Log.Segments() {
 		if info, err := os.Stat(segment.Path()); err == nil {
 			room += fsutil.Allocated(info)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/store/health"
@@ -16,9 +17,40 @@ import (
 
 // reader is a group that can lose messages of a queue.
 type reader struct {
-	queue view.Queue
-	group string
-	next  int64 // queue offset
+	queue     view.Queue
+	group     string
+	next      int64 // queue offset
+	taken     int64 // see work.Position
+	isImplied bool  // see readers.Reader
+}
+
+// Position is the place at which a group goes on reading a queue.
+type Position struct {
+	Queue     view.Queue
+	Group     string
+	Next      int64 // queue offset; that of a work queue lies after the messages that wait for their acknowledgement
+	IsImplied bool  // see readers.Reader
+}
+
+// errPaused is the error of Positions before Resume.
+var errPaused = errors.New("retention is paused")
+
+// Positions returns the positions of all known groups, except in the topics of accepted work. It waits for a run that is
+// under way, so that Limits.Readers is never called concurrently. took is the time without that wait.
+func (m *Manager) Positions(ctx context.Context) (_ []Position, took time.Duration, _ error) {
+	if m.paused.Load() { // the user may still be loading what Limits.Readers returns
+		return nil, 0, errPaused
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	began, ledger := time.Now(), m.options.Work
+	r := &run{Manager: m, applied: m.limits.Load(), needsGroups: true}
+	listed, _, err := r.listReaders(ctx, func(topic string) bool { return ledger == nil || !ledger.IsHeld(topic) })
+	all := make([]Position, len(listed))
+	for i, one := range listed {
+		all[i] = Position{one.queue, one.group, one.next + one.taken, one.isImplied}
+	}
+	return all, time.Since(began), err
 }
 
 // listReaders returns the groups in the queues of some topics, queue by queue, and whether those of the journal are
@@ -49,7 +81,7 @@ func (r *run) listReaders(ctx context.Context, selects func(topic string) bool) 
 		q, exists := r.options.Queues.Find(name.Topic, name.ID)
 		for one := range list[name.Topic].Of(name.ID) {
 			if exists && !one.IsDuplicate {
-				all = append(all, reader{q, one.Group, one.Offset})
+				all = append(all, reader{q, one.Group, one.Offset, one.Taken, one.IsImplied})
 			}
 		}
 	}

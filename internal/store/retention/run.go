@@ -455,6 +455,9 @@ func (r *run) expire(ctx context.Context, e *Expired) (int64, error) {
 	if err == nil {
 		o.Timeline.NoteDeleted(e.end(), endTime)
 	}
+	if err == nil && o.Deleted != nil {
+		o.Deleted(e.From, o.Log.Min())
+	}
 	return bytes, err
 }
 

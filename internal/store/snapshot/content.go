@@ -11,7 +11,6 @@ import (
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/base/iosched"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
-	"github.com/warmlog/warmlog/pagecache"
 )
 
 // piece is the largest number of bytes that are read at once.
@@ -80,15 +79,8 @@ func (c *copier) copyPiece(to *os.File, from coldFile, at, n int64) error {
 		if _, err := to.WriteAt(c.buffer[begin:end], at+begin); err != nil {
 			return err
 		}
-		return evictRange(to, at+begin, at+end)
+		return mapfile.EvictRange(to, at+begin, at+end)
 	})
-}
-
-// evictRange writes a range of a file to the disk, and removes it from the page cache.
-func evictRange(f *os.File, from, to int64) error {
-	err := fsutil.WriteOut(f, from, to-from)
-	pagecache.Drop(f, [][2]int64{{from, to}})
-	return err
 }
 
 // evictCopy removes the pages that its recovery has used from the page cache. It skips the segments that are hard
@@ -104,6 +96,6 @@ func (c *copier) evictCopy() error {
 		}
 		defer f.Close()
 		const anySize = 1 << 62
-		return evictRange(f, 0, anySize)
+		return mapfile.EvictRange(f, 0, anySize)
 	})
 }

@@ -196,6 +196,7 @@ func (c *copier) copyAllButLog() error {
 		checkpoint...)
 	skip = append(append(skip, p.ReplicationSpare(), p.Lost(), p.Archive()), p.Witnesses()...)
 	skip = append(skip, p.VoterDir()) // a restored voter would have forgotten its later votes
+	skip = append(skip, p.BacklogCache())
 	for _, dir := range []string{string(p), filepath.Dir(p.State())} {
 		if err := c.directory(dir); err != nil && !os.IsNotExist(err) {
 			return err

@@ -105,6 +105,8 @@ type Position struct {
 	Offset  int64
 	// Unsaved is the number of messages by which a crash would move Offset back, because the log lacks progress.
 	Unsaved int64
+	// Taken is the number of messages from Offset on that the workers of a work queue have taken already.
+	Taken int64
 }
 
 // Ledger counts the unfinished work of a store. Its methods may be called concurrently.

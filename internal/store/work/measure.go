@@ -58,9 +58,9 @@ func (s space) mayBeOutdated(settled, now logRange) bool {
 	return grown > s.margin()/4 && room < 2*grown || now.from != settled.from && room < s.margin()
 }
 
-// FreeSpace returns the free and the total bytes of the log's file system. The space that is allocated for the log in
-// advance counts as free. Space that is allocated during a measurement is missing in both parts, so such a measurement
-// is repeated.
+// FreeSpace returns the free and the total bytes of the log's file system. The backlog cache, and the space that is
+// allocated for the log in advance, count as free. Space that is allocated during a measurement is missing in both
+// parts, so such a measurement is repeated.
 func FreeSpace(
 	paths layout.Store, log *commitlog.Log, appender *commitlog.Appender, r *reserve.Reserve,
 ) (free, all int64, err error) {
@@ -69,7 +69,7 @@ func FreeSpace(
 		usage, err := fsutil.DiskUsage(paths.CommitLog())
 		after := preallocated(paths, log, appender, r)
 		if err != nil || after <= before || attempt == maxMeasurements {
-			return usage.Free() + before, usage.All, err
+			return usage.Free() + before + r.CacheBytes(), usage.All, err
 		}
 		before = after
 	}

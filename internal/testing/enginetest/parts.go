@@ -82,7 +82,8 @@ func OpenParts(t testing.TB, paths layout.Store, readOnly bool) *Parts {
 	p.Dispatcher, err = dispatch.Open(dispatch.Options{
 		Paths: paths, Log: p.Log.Log, Files: files, ReadOnly: readOnly, Corrupt: p.Corrupt,
 		QueueFileSize: 4 * consumequeue.EntrySize, Indexer: p.Indexer, Rewinds: rewindList, Tombstones: p.Tombstones,
-		Waiters: waiters, Health: p.Health, Logger: Logger, Closed: new(atomic.Bool), Role: role, Truncated: func() {},
+		Waiters: waiters, Health: p.Health, Logger: Logger, Closed: new(atomic.Bool), Role: role,
+		Truncated: func(int64) {},
 	})
 	Must(t, err)
 	t.Cleanup(func() {
