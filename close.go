@@ -148,7 +148,7 @@ func (s *Store) stopWriting() error {
 		err = layout.RemoveAbort(s.paths.Abort())
 	}
 	s.reserve.Close()
-	s.backlog.Close(err == nil && s.health.Failure() == nil) // after the last write to log and state file
+	s.backlog.Close(err == nil) // after the last write to log and state file
 	s.unlock()
 	if err != nil {
 		return fmt.Errorf("close: %w", err)

@@ -153,7 +153,7 @@ func watchHeap() (peak func() float64) {
 
 // replay reads a number of messages as a new group. nil is all queues.
 func (l *archivedLog) replay(b *testing.B, queues []int32, messages int64) (f backlog.Figures) {
-	n := &neighbours{B: b, archive: warmlog.Archive{Bucket: l.bucket}}
+	n := &neighbours{B: b, store: warmlog.Options{Archive: warmlog.Archive{Bucket: l.bucket}}}
 	n.withPair(l.dirs[0], l.dirs[1], func(master, _ *node.Node) {
 		check(b, master.Store().FlushArchive(b.Context()))
 		time.Sleep(backlog.Phase(time.Second)) // for the first sweep, whose requests would count

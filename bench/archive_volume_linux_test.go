@@ -69,7 +69,7 @@ func (n *neighbours) sendBesidePuts(bucket archive.Bucket) backlog.Figures {
 
 // sendBeside measures a new pair with an archive, which may be zero.
 func (n *neighbours) sendBeside(a warmlog.Archive) (f backlog.Figures) {
-	n.archive, n.used = a, 0
+	n.store.Archive, n.used = a, 0
 	dir := n.newDisk()
 	n.withPair(dir, n.newDisk(), func(master, _ *node.Node) {
 		idle := func(ctx context.Context) error {

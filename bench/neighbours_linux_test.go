@@ -17,7 +17,7 @@ type neighbours struct {
 	*testing.B
 	backlog.Neighbours
 	durability warmlog.Durability
-	archive    warmlog.Archive // of a pair
+	store      warmlog.Options // of nodes, without their durability
 	groups     int64           // that replay the backlog, each its own part
 
 	volumes []*disktest.Volume

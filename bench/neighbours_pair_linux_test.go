@@ -12,11 +12,17 @@ import (
 	"github.com/warmlog/warmlog/replication"
 )
 
+func (n *neighbours) storeOptions() warmlog.Options {
+	o := n.store
+	o.Durability = n.durability
+	return o
+}
+
 // openMaster opens a master that waits for a number of slaves.
 func (n *neighbours) openMaster(dir string, acks int) *node.Node {
 	master, err := node.Open(n.Context(), dir, node.Options{
 		ClientAddress: "master",
-		Store:         warmlog.Options{Durability: n.durability, Archive: n.archive},
+		Store:         n.storeOptions(),
 		Replication: replication.Options{
 			Listen: "127.0.0.1:0", Acks: acks, AckFlushed: acks > 0 && n.durability == warmlog.Flushed,
 		},
@@ -28,7 +34,7 @@ func (n *neighbours) openMaster(dir string, acks int) *node.Node {
 func (n *neighbours) openSlave(dir string, master *node.Node) (*node.Node, error) {
 	return node.Open(n.Context(), dir, node.Options{
 		ClientAddress: "slave",
-		Store:         warmlog.Options{Durability: n.durability, Archive: n.archive},
+		Store:         n.storeOptions(),
 		Replication:   replication.Options{Master: replication.At(master.Replication().Address().String())},
 	})
 }

@@ -1,0 +1,200 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"sync/atomic"
+	"testing"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/testing/backlog"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
+	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/node"
+	"github.com/warmlog/warmlog/pagecache"
+	"github.com/warmlog/warmlog/schedule"
+)
+
+const (
+	laggingTopic = "topic0"
+	laggingGroup = "billing"
+	// The stores get the threshold and the read-ahead of a container with this memory.
+	laggingMemory = 512 << 20
+)
+
+// lagging is a row of BenchmarkLaggingTopic.
+type lagging struct {
+	neighbours
+	topics, queues int   // all topics get the same traffic; the queues are those of the one that lags
+	body           int   // bytes
+	bytes          int64 // of the log, without its resident end
+	isPair         bool
+	// drain passes the records of the lagging topic to use, until ctx ends.
+	drain func(ctx context.Context, n *node.Node, use func([]message.View)) error
+}
+
+var laggingRows = []struct {
+	name   string
+	change func(*lagging)
+}{
+	{"1of10", func(*lagging) {}},
+	{"1of10/noCache", func(l *lagging) { l.store.BacklogCacheBytes = -1 }},
+	{"1of10/tenthOfTheBacklog", func(l *lagging) { l.bytes /= 10 }},
+	{"1of20,body=1024", func(l *lagging) { l.topics, l.body = 20, 1024 }},
+	{"queues=1000", func(l *lagging) { l.queues = 1000 }},
+	{"queues=1000/noCache", func(l *lagging) { l.queues, l.store.BacklogCacheBytes = 1000, -1 }},
+	{"workQueue", func(l *lagging) { l.drain = drainJobs }},
+	{"pair", func(l *lagging) { l.isPair = true }},
+	{"whileCopying/Flushed", func(l *lagging) { l.durability, l.store.PauseRetention = warmlog.Flushed, true }},
+}
+
+// BenchmarkLaggingTopic measures how fast a group that was stopped reads one topic of many from a cloud volume, beside
+// the producers of BenchmarkNeighbours. The floor is the same store without its backlog cache.
+func BenchmarkLaggingTopic(b *testing.B) {
+	rows, bytes := laggingRows, int64(3200<<20)
+	if testing.Short() {
+		rows, bytes = rows[:1], 64<<20
+	}
+	for _, row := range rows {
+		b.Run(row.name, func(b *testing.B) {
+			l := &lagging{topics: 10, queues: 2, body: 4096, bytes: bytes, drain: drainByConsume}
+			l.neighbours = neighbours{B: b, Neighbours: backlog.BasicNeighbours, durability: warmlog.Written}
+			l.store.Memory.Bytes = laggingMemory / 100 * pagecache.DefaultRatio
+			l.store.ReadAheadBytes = laggingMemory / 16
+			row.change(l)
+			backlog.ReportMediansOf(b, backlog.NeighboursRuns, l.run)
+		})
+	}
+}
+
+func (l *lagging) run() (f backlog.Figures) {
+	dirs := []string{l.newDisk()}
+	if l.isPair {
+		dirs = append(dirs, l.newDisk())
+	}
+	var messages int64
+	l.withNodes(dirs, func(nodes ...*node.Node) {
+		messages = l.fill(nodes)
+		if master := nodes[0].Store(); l.store.PauseRetention { // which has kept the copies waiting
+			f = l.measure(nodeBroker{nodes[0]}, backlog.Job{Dir: dirs[0], Run: func(ctx context.Context) error {
+				master.ResumeRetention()
+				parts.Of(master).BacklogCache.Step(ctx)
+				return nil
+			}})
+		}
+	})
+	if f != nil {
+		return f
+	}
+	for _, dir := range dirs {
+		(&backlog.Log{Dir: dir, Bytes: min(l.bytes, 1<<30)}).Evict(l)
+	}
+	l.withNodes(dirs, func(nodes ...*node.Node) { f = l.measureDrain(nodes, dirs[len(dirs)-1], messages) })
+	return f
+}
+
+// withNodes calls use with a node alone, or with a master and its slave.
+func (l *lagging) withNodes(dirs []string, use func(...*node.Node)) {
+	if l.isPair {
+		l.withPair(dirs[0], dirs[1], func(master, slave *node.Node) { use(master, slave) })
+		return
+	}
+	n, err := node.Open(l.Context(), dirs[0], node.Options{Store: l.storeOptions()})
+	check(l, err)
+	defer func() { check(l, n.Close()) }()
+	use(n)
+}
+
+// fill stops the group, and appends the log. It returns the number of the topic's messages before its resident end.
+func (l *lagging) fill(nodes []*node.Node) (messages int64) {
+	master := nodes[0]
+	check(l, master.CreateTopic(l.Context(), node.Topic{Name: laggingTopic, Queues: int32(l.queues)}))
+	ctx, stop := context.WithCancel(l.Context())
+	var next []func() *message.Message
+	for i := range l.topics {
+		shape := backlog.Shape{Queues: 2, Body: l.body}
+		if i == 0 {
+			shape.Queues = l.queues
+		}
+		next = append(next, shape.Messages(fmt.Sprint("topic", i)))
+	}
+	_, err := master.Append(ctx, next[0]())
+	check(l, err)
+	if err := l.drain(ctx, master, func([]message.View) { stop() }); !errors.Is(err, context.Canceled) {
+		l.Fatal(err)
+	}
+	check(l, master.FlushOffsets(l.Context()))
+	batch := make([]*message.Message, l.topics)
+	for end := int64(0); end < l.bytes+l.store.Memory.Bytes; {
+		for i := range batch {
+			batch[i] = next[i]()
+		}
+		at, err := master.Put(l.Context(), warmlog.PutOptions{Durability: warmlog.Written}, batch...)
+		check(l, err)
+		if end = at[0].PhysicalOffset; end < l.bytes {
+			messages++
+		}
+	}
+	_, end := master.Store().Bounds()
+	for _, n := range nodes {
+		waitfor.AtLeast(l, "dispatch", end, func() int64 { return n.Store().Stats().Dispatched })
+		parts.Of(n.Store()).BacklogCache.Step(l.Context())
+	}
+	return messages
+}
+
+// measureDrain lets the group read some messages at the master. dir is on the disk that serves them.
+func (l *lagging) measureDrain(nodes []*node.Node, dir string, messages int64) backlog.Figures {
+	var bytes atomic.Int64
+	var heap runtime.MemStats
+	f := l.measure(nodeBroker{nodes[0]}, backlog.Job{Dir: dir, Bytes: bytes.Load, Run: func(ctx context.Context) error {
+		drained, stop := context.WithCancel(ctx)
+		defer stop()
+		err := l.drain(drained, nodes[0], func(records []message.View) {
+			for i := range records {
+				bytes.Add(int64(records[i].Size()))
+			}
+			if messages -= int64(len(records)); messages <= 0 {
+				stop()
+			}
+		})
+		if drained.Err() != nil {
+			return ctx.Err()
+		}
+		return err
+	}})
+	runtime.GC() // the blocks of the cache stay for two more seconds
+	runtime.ReadMemStats(&heap)
+	cold := nodes[len(nodes)-1].Store().Stats().Cold
+	f["heap-MiB"], f["hit-share"] = float64(heap.HeapAlloc)/(1<<20), float64(cold.CacheHitBytes)/float64(bytes.Load())
+	return f
+}
+
+func drainByConsume(ctx context.Context, n *node.Node, use func([]message.View)) error {
+	return n.Consume(ctx, node.ConsumeOptions{Topic: laggingTopic, Group: laggingGroup}, func(all []message.View) error {
+		use(all)
+		return nil
+	})
+}
+
+// drainJobs leaves its scheduler open, so that the store knows the group.
+func drainJobs(ctx context.Context, n *node.Node, use func([]message.View)) error {
+	scheduler, err := schedule.Open(n.Store(), schedule.Options{})
+	if err != nil {
+		return err
+	}
+	workers, err := group.Open(scheduler, laggingGroup, group.Options{Topics: []string{laggingTopic}})
+	var b group.Batch
+	defer b.Release()
+	for err == nil {
+		if err = workers.Pull(ctx, 32, &b); err == nil {
+			err = workers.Ack(ctx, b.Leases...)
+			use(b.Records())
+		}
+	}
+	return err
+}

@@ -1,0 +1,83 @@
+package backlogcache_test
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/work"
+	"github.com/warmlog/warmlog/internal/testing/disktest"
+)
+
+// onSmallDisk returns a store with a log of 16 MiB, and a cache of a fifth of that, on a disk of its own.
+func onSmallDisk(t *testing.T, r warmlog.Retention) *fixture {
+	f := newFixtureIn(t, filepath.Join(disktest.New(t, 64), "store"), warmlog.Options{Retention: r})
+	f.move("billing", 0, 1)
+	f.lag().fill(8)
+	must(t, f.store.Checkpoint(t.Context()))
+	return f
+}
+
+// fillTo lets another program fill the disk up to a percentage, and some bytes more.
+func (f *fixture) fillTo(percent, more int64) {
+	usage, err := fsutil.DiskUsage(f.dir)
+	must(f, err)
+	file, err := os.CreateTemp(filepath.Dir(f.dir), "filler")
+	must(f, err)
+	defer file.Close()
+	must(f, fsutil.Allocate(file, 0, usage.All*percent/100+more-usage.Used))
+}
+
+func TestCacheShrinksLongBeforeALimit(t *testing.T) {
+	f := onSmallDisk(t, warmlog.Retention{WarnAbove: 80}) // the cache may fill 70 %
+	whole := f.checkSize()
+	f.fillTo(70, whole/2)
+	step(t, f.store)
+	if size := f.checkSize(); size < whole/4 || size > whole*3/4 {
+		t.Errorf("%d bytes of %d stay", size, whole)
+	}
+	written := f.stats().CacheWrittenBytes
+	if f.fill(4); f.stats().CacheWrittenBytes > written+horizon/4 { // the first step can find a range of room
+		t.Errorf("%d bytes were written to a disk without plenty of space", f.stats().CacheWrittenBytes-written)
+	}
+}
+
+// Another program fills the disk so far that only the cache exceeds the limit.
+func TestCacheGoesBeforeALimitApplies(t *testing.T) {
+	for name, r := range map[string]warmlog.Retention{
+		"warn": {WarnAbove: 80}, "delete": {DeleteAbove: 80}, "refuse": {RefuseAbove: 80},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := onSmallDisk(t, r)
+			f.fillTo(81, 0)
+			p := parts.Of(f.store)
+			_, err := p.Health.Measure(p.Retention.DiskLimits)
+			must(t, err)
+			conditions := f.store.Stats().Conditions
+			deleted, err := f.store.Retain(t.Context())
+			if err != nil || len(deleted) > 0 || len(conditions) > 0 {
+				t.Errorf("deleted %v, conditions %v, error %v", deleted, conditions, err)
+			}
+		})
+	}
+}
+
+func TestAppendsTakeTheSpaceOfTheCache(t *testing.T) {
+	f := onSmallDisk(t, warmlog.Retention{})
+	disktest.Fill(t, filepath.Dir(f.dir))
+	// Beyond what is allocated ahead, only the cache has space for these.
+	p := parts.Of(f.store)
+	free, _, err := work.FreeSpace(p.Paths, p.Log, p.Appender, p.Reserve)
+	must(t, err)
+	for end := f.end() + free - horizon; f.end() < end; f.rounds++ {
+		_, err := f.store.Put(t.Context(), warmlog.PutOptions{}, round(f.rounds)...)
+		must(t, err)
+	}
+	if size := f.checkSize(); size != 0 || free < 2*horizon {
+		t.Errorf("%d bytes stay, and %d counted as free", size, free)
+	}
+	f.drain("billing", 0)
+}
