@@ -21,8 +21,8 @@ func (o *Options) settings() config.Settings {
 
 		SegmentSize: store.SegmentSize, Flushed: store.Durability == warmlog.Flushed, RecordCRC: store.RecordCRC,
 		Index: !store.NoIndex, LockWait: store.LockWait, Retention: store.Retention,
-		Deduplication: store.Deduplication,
-		SlaveRead:     !o.NoSlaveRead, Policy: store.Policy, ReadAhead: store.ReadAheadBytes, Zone: o.Zone,
+		Deduplication: store.Deduplication, BacklogCache: store.BacklogCacheBytes,
+		SlaveRead: !o.NoSlaveRead, Policy: store.Policy, ReadAhead: store.ReadAheadBytes, Zone: o.Zone,
 
 		AutoTopics: !o.NoAutoTopics, AutoGroups: !o.NoAutoGroups, DefaultQueues: o.DefaultQueues,
 		NoSQLFilters: o.NoSQLFilters, DelayLevels: o.DelayLevels, PopByDefault: o.PopByDefault, PopShare: o.PopShare,

@@ -217,7 +217,7 @@ func (f *serveFlags) options() (o broker.Options, err error) {
 			SegmentSize: f.SegmentSize, LockWait: f.LockWait, MaxUnsynced: f.MaxUnsynced, MaxBody: f.MaxBody,
 			RecordCRC: f.RecordCRC, NoIndex: !f.Index, Policy: f.Policy, Memory: f.Memory(),
 			ReadAheadBytes: f.ReadAhead, Retention: f.Retention, AcceptLoss: f.acceptLoss,
-			Deduplication: f.Deduplication,
+			Deduplication: f.Deduplication, BacklogCacheBytes: f.BacklogCache,
 		},
 	}
 	if f.Flushed {

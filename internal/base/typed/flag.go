@@ -49,6 +49,41 @@ func Size[T int | int32 | int64](p *T, value T) *Flag {
 	}
 }
 
+// off is the value of a SizeOrOff that turns its feature off.
+const off = "off"
+
+// SizeOrOff returns a flag of type string for the limit of a feature. It takes a size that is not negative, or the word
+// off, which sets *p to -1.
+func SizeOrOff(p *int64) *Flag {
+	orOff := func(format func() string) func() string {
+		return func() string {
+			if *p < 0 {
+				return off
+			}
+			return format()
+		}
+	}
+	size := Size(p, *p)
+	return &Flag{
+		kind: "string",
+		set: func(text string) error {
+			if strings.EqualFold(strings.TrimSpace(text), off) {
+				*p = -1
+				return nil
+			}
+			n, err := ParseSize(text)
+			// A fraction of a byte must not become 0, which is no limit.
+			if isFraction := n == 0 && strings.ContainsAny(text, "123456789"); err != nil || n < 0 || isFraction {
+				return fmt.Errorf("%.50q is not a size such as 512MiB or 20G, 0 for no limit, or off", text)
+			}
+			*p = n
+			return nil
+		},
+		plain:    orOff(size.plain),
+		readable: orOff(size.readable),
+	}
+}
+
 // Rate sets *p to 0, and returns a flag for it that uses ParseRate.
 func Rate(p *int64) *Flag {
 	f := Size(p, 0)

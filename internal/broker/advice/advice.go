@@ -17,6 +17,7 @@ var OptionFlags = map[string][]string{
 	"Acks":                   {"acks", "in-sync"},
 	"Archive":                {"archive"},
 	"Archive.Bucket":         {"archive"},
+	"BacklogCacheBytes":      {"backlog-cache-bytes"},
 	"Cluster":                {"cluster"},
 	"Deduplication":          {"deduplicate"},
 	"Deduplication.MaxBytes": {"deduplicate-memory"},

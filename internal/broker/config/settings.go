@@ -32,6 +32,7 @@ type Settings struct {
 	Flushed, RecordCRC       bool
 	Index                    bool
 	LockWait                 time.Duration
+	BacklogCache             int64 // bytes; negative: off
 	Retention                warmlog.Retention
 	Deduplication            warmlog.Deduplication
 	SlaveRead                bool

@@ -69,6 +69,9 @@ func (s *Settings) Table() Table {
 		row(Store, "index", toggle(&s.Index), "add messages to the key index; otherwise searches by key read the log").
 			key("messageIndexEnable"),
 		row(Store, "wait", duration(&s.LockWait), "how long to wait for another process that has the store"),
+		row(Store, "backlog-cache-bytes", typed.SizeOrOff(&s.BacklogCache),
+			"maximum `size` on disk of the copies that let a lagging group catch up faster, or off "+
+				"(default 0: no limit while the disk has plenty of space)"),
 
 		row(Retention, "retention", duration(&r.MaxAge), "age from which messages are deleted; 0 for no limit").
 			keys(hoursKey(ageKey, &r.MaxAge)).live(),
