@@ -116,7 +116,8 @@ type status struct {
 	// Acks is the number of slaves that must have a message. RestoreAcks returns once so many are in sync.
 	Acks, RestoreAcks int `json:",omitempty"`
 
-	Archive *archiveStatus `json:",omitempty"`
+	Archive      *archiveStatus `json:",omitempty"`
+	BacklogCache backlogCache
 
 	Policy    string // by which the store suggests a slave
 	Threshold int64  // bytes
@@ -133,6 +134,9 @@ type status struct {
 	// those in the log of a slave that follows no master.
 	LagIncomplete, WithoutMaster, UnsyncedUnknown bool `json:",omitempty"`
 }
+
+// backlogCache has the bytes of the backlog cache on disk, and those that readers have received from it since Open.
+type backlogCache struct{ Bytes, HitBytes int64 }
 
 // noticer is a Lagger with a text for the operator, which the page shows among the problems. The tool has one.
 type noticer interface{ Notice() string }
@@ -161,7 +165,8 @@ func (h *handler) status(ctx context.Context, wanted selection) *status {
 		Dir: h.store.Dir(), Seconds: time.Since(h.began).Seconds(), Master: h.store.Role() == getmessage.Master,
 		Segments: st.Segments, Queues: st.Queues, KeptBy: st.KeptBy,
 		Slowed: st.Cold.Slowed, Fetched: st.Cold.FetchedBytes, Archive: archiveOf(&st),
-		Stored: h.activity.stored.Load(), Resident: h.activity.pulled(resident), Cold: h.activity.pulled(cold),
+		BacklogCache: backlogCache{Bytes: st.Cold.CacheBytes, HitBytes: st.Cold.CacheHitBytes},
+		Stored:       h.activity.stored.Load(), Resident: h.activity.pulled(resident), Cold: h.activity.pulled(cold),
 	}
 	s.Min, s.Max = h.store.Bounds()
 	s.Map = residencyMap(h.store, s.Min, s.Max)
