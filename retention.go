@@ -111,8 +111,10 @@ type Retention struct {
 	// not open, only MaxAge deletes segments.
 	KeepUnread bool
 	// Readers returns the consumer groups of a queue, with the offset of the next message that each reads, or
-	// nil. It is called before messages are removed. With package progress, return maps.All(consumers.Groups(topic,
-	// queueID)).
+	// nil. With package progress, return maps.All(consumers.Groups(topic, queueID)).
+	//
+	// It is called before messages are removed. Unless retention is paused, it is also called as the log grows, to find
+	// the groups that lag: see Options.BacklogCacheBytes. It is never called concurrently.
 	//
 	// A group of one queue counts for all queues of the topic: where it is not returned, it has read nothing. Return
 	// math.MaxInt64 for a queue that the group will never read.
