@@ -42,14 +42,14 @@ var laggingRows = []struct {
 	change func(*lagging)
 }{
 	{"1of10", func(*lagging) {}},
-	{"1of10/noCache", func(l *lagging) { l.store.BacklogCacheBytes = -1 }},
-	{"1of10/tenthOfTheBacklog", func(l *lagging) { l.bytes /= 10 }},
+	{"1of10,noCache", func(l *lagging) { l.store.BacklogCacheBytes = -1 }},
+	{"1of10,tenthOfTheBacklog", func(l *lagging) { l.bytes /= 10 }},
 	{"1of20,body=1024", func(l *lagging) { l.topics, l.body = 20, 1024 }},
 	{"queues=1000", func(l *lagging) { l.queues = 1000 }},
-	{"queues=1000/noCache", func(l *lagging) { l.queues, l.store.BacklogCacheBytes = 1000, -1 }},
+	{"queues=1000,noCache", func(l *lagging) { l.queues, l.store.BacklogCacheBytes = 1000, -1 }},
 	{"workQueue", func(l *lagging) { l.drain = drainJobs }},
 	{"pair", func(l *lagging) { l.isPair = true }},
-	{"whileCopying/Flushed", func(l *lagging) { l.durability, l.store.PauseRetention = warmlog.Flushed, true }},
+	{"whileCopying,Flushed", func(l *lagging) { l.durability, l.store.PauseRetention = warmlog.Flushed, true }},
 }
 
 // BenchmarkLaggingTopic measures how fast a group that was stopped reads one topic of many from a cloud volume, beside

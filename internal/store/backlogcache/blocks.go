@@ -13,7 +13,7 @@ import (
 const (
 	// maxReads limits the concurrent reads. Groups take turns at them.
 	maxReads = 4
-	// maxMemory limits the budget. It holds two of the largest runs, whose blocks very many queues can share.
+	// maxMemory limits the budget. It holds the largest run, whose blocks very many queues can share.
 	maxMemory = 128 << 20
 	// The blocks that were read ahead, and that no reader has used yet, take at most this part of the budget.
 	aheadShare = 3

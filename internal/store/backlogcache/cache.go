@@ -55,8 +55,9 @@ type Cache struct {
 	working     wake.Mutex
 	activity    map[string]activity // by group
 	cursors     cursors
-	credit      int64 // bytes that may be written
-	reviewed    time.Time
+	credit      int64     // bytes that may be written
+	reviewed    time.Time // by removePassed
+	listed      time.Time // by removeMissing
 	pausedUntil time.Time // see idleShare
 	warned      time.Time
 
@@ -155,7 +156,7 @@ func (c *Cache) Forget(from, to int64) {
 	c.remove(func(r *run) bool { return r.From < to && from < r.To })
 }
 
-// remove deletes some runs, also one that is being written, and returns their size.
+// remove deletes some runs, and returns their size. It empties one that is being written, which its writer deletes.
 func (c *Cache) remove(selects func(*run) bool) (freed int64) {
 	if c == nil {
 		return 0
@@ -174,10 +175,16 @@ func (c *Cache) remove(selects func(*run) bool) (freed int64) {
 	}
 	freed = sizeOf(gone)
 	c.size.Add(-freed)
+	var withdrawn *run
 	if c.pending != nil && selects(c.pending) {
-		gone, c.pending = append(gone, c.pending), nil
+		withdrawn, c.pending = c.pending, nil
 	}
 	c.mu.Unlock()
+	if withdrawn != nil { // its writer has the file open, and would keep the space until its next turn
+		if info, err := os.Stat(withdrawn.path(c.paths)); err == nil && os.Truncate(withdrawn.path(c.paths), 0) == nil {
+			freed += info.Size()
+		}
+	}
 	for _, r := range gone {
 		_ = os.Remove(r.path(c.paths)) // it is not read again, and the next Open deletes it
 	}

@@ -38,6 +38,6 @@
 //
 // # Locks
 //
-// Cache.working → Cache.removing → Cache.mu. blocks.mu is held alone. Only Cache.working is held during calls of the
-// store or of the scheduler, so the store may call the cache with any lock of its own.
+// Cache.working → Cache.removing → Cache.mu. blocks.mu is held alone. Only Cache.working is held during a call that
+// can wait for the store or the scheduler, so the store may call the cache with any lock of its own.
 package backlogcache

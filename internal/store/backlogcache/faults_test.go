@@ -74,8 +74,8 @@ func TestCacheIsWrittenAgainAfterItsDirectoryWasDeleted(t *testing.T) {
 	f := newLagging(t, warmlog.Options{})
 	must(t, os.RemoveAll(layout.Store(f.dir).BacklogCache()))
 	f.fill(8)
-	f.restart(nothing)
 	f.checkSize()
+	f.restart(nothing)
 	f.expectShare("billing", 0, 0.35, 0.55)
 }
 

@@ -88,14 +88,11 @@ func (g *group) progress(ctx context.Context) (offsets int64, hasUnread bool) {
 	return offsets, hasUnread
 }
 
-// oldestUnread returns the physical offset of the first record that the group will read in the queues in which it has
-// an offset, or math.MaxInt64.
+// oldestUnread returns the physical offset of the first record that the group has not read, or math.MaxInt64.
 func (g *group) oldestUnread(ctx context.Context) int64 {
 	oldest := int64(math.MaxInt64)
 	for _, p := range g.positions {
-		if !p.IsImplied {
-			oldest = min(oldest, nextRecord(ctx, p))
-		}
+		oldest = min(oldest, nextRecord(ctx, p))
 	}
 	return oldest
 }

@@ -32,9 +32,11 @@ func (c *Cache) horizon(end int64) int64 {
 	return limit
 }
 
-// spanOf returns the length of a range. Longer ones put more records of each queue side by side, but their newest
-// records are copied for groups that lag less.
-func spanOf(horizon int64) int64 { return max(min(horizon/2, maxSpan), 1) }
+// span returns the length of a range. Longer ones put more records of each queue side by side, but their newest records
+// are copied for groups that lag less. A run is written whole or not at all, so it should fit into the user's limit.
+func (c *Cache) span(horizon int64) int64 {
+	return max(min(horizon/2, maxSpan, c.maxBytes), c.minHorizon()/2, 1)
+}
 
 // recordsEnd returns the physical offset at which the records in the segment of another one end. A segment that was
 // rolled early has no pages after them.

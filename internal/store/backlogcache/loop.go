@@ -11,7 +11,7 @@ const (
 	growthShare = 8
 	// tidyInterval is the time between two measurements of the disk while there are runs.
 	tidyInterval = time.Second
-	// reviewInterval is the time between two searches for runs that their groups have passed.
+	// reviewInterval is the time between two searches for runs that their groups have passed, or that are missing.
 	reviewInterval = 10 * time.Second
 	// A list of all groups takes long with very many queues, or at a slave that replays its journal for it. So after a
 	// step that has written nothing, the loop pauses for idleShare times as long, but at most for maxIdlePause.
@@ -62,6 +62,10 @@ func (c *Cache) step(ctx context.Context, isForced bool) {
 	c.working.Lock()
 	defer c.working.Unlock()
 	c.blocks.expire()
+	if c.size.Load() > 0 && (isForced || time.Since(c.listed) >= reviewInterval) {
+		c.listed = time.Now()
+		c.removeMissing()
+	}
 	if c.size.Load() > 0 {
 		c.shrink()
 	}
@@ -87,7 +91,7 @@ func (c *Cache) step(ctx context.Context, isForced bool) {
 		c.removePassed(ctx, groups)
 	}
 	if mayCopy {
-		span := spanOf(horizon)
+		span := c.span(horizon)
 		c.copyUpTo(ctx, groups, end-horizon+span, span)
 	}
 	if c.writtenBytes.Load() == written {

@@ -75,7 +75,10 @@ func TestGroupWithOneOffsetLagsInAllQueuesOfItsTopic(t *testing.T) {
 	f.options.Retention.Readers = storetest.StuckAt(topic(0), 0, map[string]int64{"billing": 0})
 	f.restart(nothing)
 	f.fill(8)
+	// The group reads one queue to its end before it begins the other.
+	f.options.Retention.Readers = storetest.StuckAt(topic(0), 0, map[string]int64{"billing": upToDate})
 	f.restart(nothing)
+	step(t, f.store)
 	f.expectShare("billing", 0, most, 1)
 }
 
@@ -123,6 +126,13 @@ func TestLimitGoesToTheGroupThatWasActiveLast(t *testing.T) {
 	f.restart(nothing)
 	f.expectShare("billing", 0, 0, 0.03)
 	f.expectShare("stopped", 1, 0.25, 0.4)
+}
+
+func TestSmallLimitGetsSmallRuns(t *testing.T) {
+	f := newFixture(t, warmlog.Options{BacklogCacheBytes: segment / topics / 2})
+	f.options.Memory.Bytes = 2 * segment // a whole range would have twice the limit
+	f.restart(nothing)
+	f.lag()
 }
 
 func TestCopiesGoWhenTheirGroupsHavePassedThem(t *testing.T) {

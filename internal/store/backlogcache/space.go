@@ -48,6 +48,15 @@ func (c *Cache) makeRoom(bytes, activeAt int64) bool {
 	return true
 }
 
+// removeMissing forgets the runs whose files were deleted by hand. Their size would count as space that can be freed.
+func (c *Cache) removeMissing() {
+	paths, err := fsutil.List(c.paths.BacklogCache()) // sorted
+	c.remove(func(r *run) bool {
+		_, found := slices.BinarySearch(paths, r.path(c.paths))
+		return !found && err == nil
+	})
+}
+
 // shrink deletes runs while the disk is too full for them.
 func (c *Cache) shrink() {
 	if room := c.room(); room < 0 {

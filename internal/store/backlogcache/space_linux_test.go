@@ -21,20 +21,20 @@ func onSmallDisk(t *testing.T, r warmlog.Retention) *fixture {
 	return f
 }
 
-// fillTo lets another program fill the disk up to a percentage, and some bytes more.
-func (f *fixture) fillTo(percent, more int64) {
-	usage, err := fsutil.DiskUsage(f.dir)
-	must(f, err)
-	file, err := os.CreateTemp(filepath.Dir(f.dir), "filler")
-	must(f, err)
+// fillTo lets another program fill the disk of a directory up to a percentage, and some bytes more.
+func fillTo(t *testing.T, dir string, percent, more int64) {
+	usage, err := fsutil.DiskUsage(dir)
+	must(t, err)
+	file, err := os.CreateTemp(filepath.Dir(dir), "filler")
+	must(t, err)
 	defer file.Close()
-	must(f, fsutil.Allocate(file, 0, usage.All*percent/100+more-usage.Used))
+	must(t, fsutil.Allocate(file, 0, usage.All*percent/100+more-usage.Used))
 }
 
 func TestCacheShrinksLongBeforeALimit(t *testing.T) {
 	f := onSmallDisk(t, warmlog.Retention{WarnAbove: 80}) // the cache may fill 70 %
 	whole := f.checkSize()
-	f.fillTo(70, whole/2)
+	fillTo(t, f.dir, 70, whole/2)
 	step(t, f.store)
 	if size := f.checkSize(); size < whole/4 || size > whole*3/4 {
 		t.Errorf("%d bytes of %d stay", size, whole)
@@ -52,7 +52,7 @@ func TestCacheGoesBeforeALimitApplies(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := onSmallDisk(t, r)
-			f.fillTo(81, 0)
+			fillTo(t, f.dir, 81, 0)
 			p := parts.Of(f.store)
 			_, err := p.Health.Measure(p.Retention.DiskLimits)
 			must(t, err)
@@ -80,4 +80,19 @@ func TestAppendsTakeTheSpaceOfTheCache(t *testing.T) {
 		t.Errorf("%d bytes stay, and %d counted as free", size, free)
 	}
 	f.drain("billing", 0)
+}
+
+func TestFullDiskOfTheLogLeavesACacheOnAnotherOne(t *testing.T) {
+	dir, logDir := t.TempDir(), filepath.Join(disktest.New(t, 64), "log")
+	must(t, os.Mkdir(logDir, 0o755))
+	must(t, os.Symlink(logDir, filepath.Join(dir, "commitlog")))
+	f := newFixtureIn(t, dir, warmlog.Options{Retention: warmlog.Retention{WarnAbove: 80}}).lag()
+	whole := f.checkSize()
+	fillTo(t, logDir, 85, 0)
+	p := parts.Of(f.store)
+	_, err := p.Health.Measure(p.Retention.DiskLimits)
+	must(t, err)
+	if size := f.checkSize(); size != whole || len(f.store.Stats().Conditions) == 0 {
+		t.Errorf("%d bytes of %d stay, with the conditions %v", size, whole, f.store.Stats().Conditions)
+	}
 }

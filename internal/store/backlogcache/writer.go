@@ -54,7 +54,7 @@ func (c *Cache) write(ctx context.Context, r *run, j *job) (err error) {
 	err = w.writeFile(ctx, j.extents)
 	if err != nil || len(w.directory) == 0 || !c.commit(r) {
 		c.remove(func(other *run) bool { return other == r })
-		_ = os.Remove(r.path(c.paths)) // if it was withdrawn before its file existed
+		_ = os.Remove(r.path(c.paths)) // it is not read, and the next Open deletes it
 	}
 	if errors.Is(err, errWithdrawn) {
 		return nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"math/bits"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -133,8 +134,9 @@ func (m *Monitor) measureSettled(l DiskLimits) ([]disk, error) {
 	if err != nil || len(disks) == 0 {
 		return disks, err
 	}
-	if freed := m.dropCache(disks, l); freed > 0 {
-		if disks, err = m.awaitFreed(disks[0].Used-freed/2, true); err != nil || len(disks) == 0 {
+	if m.mustDropCache(disks, l) { // the measurement is also outdated if the cache has just shrunk by itself
+		freed := m.options.DropCache()
+		if disks, err = m.awaitFreed(disks[0].Used-freed/2, freed > 0); err != nil || len(disks) == 0 {
 			return disks, err
 		}
 	}
@@ -154,14 +156,16 @@ func (m *Monitor) measureSettled(l DiskLimits) ([]disk, error) {
 	return disks, err
 }
 
-// dropCache deletes the backlog cache if a disk exceeds any limit, and returns the freed bytes. The cache shrinks long
-// before that, unless another process has filled the disk at once, or the limit is new.
-func (m *Monitor) dropCache(disks []disk, l DiskLimits) (freed int64) {
-	exceeds := func(d disk) bool { return d.isNear(l) || d.exceeds(l.WarnAbove, true) }
-	if m.options.DropCache == nil || !slices.ContainsFunc(disks, exceeds) {
-		return 0
-	}
-	return m.options.DropCache()
+// mustDropCache reports whether the disk of the backlog cache exceeds any limit. The cache shrinks long before that,
+// unless another process has filled the disk at once, or the limit is new.
+func (m *Monitor) mustDropCache(disks []disk, l DiskLimits) bool {
+	return m.options.DropCache != nil && slices.ContainsFunc(disks, func(d disk) bool {
+		if !d.isNear(l) && !d.exceeds(l.WarnAbove, true) {
+			return false
+		}
+		own, err := fsutil.DiskUsage(filepath.Dir(m.options.Paths.BacklogCache()))
+		return err == nil && own.Device == d.Device
+	})
 }
 
 // awaitFreed measures the disks. After a deletion it waits a short time for the use of the log's disk to fall to a
