@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
+	"math"
 	"runtime"
 	"sync/atomic"
 	"testing"
@@ -33,6 +35,7 @@ type lagging struct {
 	body           int   // bytes
 	bytes          int64 // of the log, without its resident end
 	isPair         bool
+	measureRun     func() backlog.Figures
 	// drain passes the records of the lagging topic to use, until ctx ends.
 	drain func(ctx context.Context, n *node.Node, use func([]message.View)) error
 }
@@ -49,7 +52,7 @@ var laggingRows = []struct {
 	{"queues=1000,noCache", func(l *lagging) { l.queues, l.store.BacklogCacheBytes = 1000, -1 }},
 	{"workQueue", func(l *lagging) { l.drain = drainJobs }},
 	{"pair", func(l *lagging) { l.isPair = true }},
-	{"whileCopying,Flushed", func(l *lagging) { l.durability, l.store.PauseRetention = warmlog.Flushed, true }},
+	{"whileCopying,Flushed", func(l *lagging) { l.measureRun = l.sendWhileCopying }},
 }
 
 // BenchmarkLaggingTopic measures how fast a group that was stopped reads one topic of many from a cloud volume, beside
@@ -65,31 +68,21 @@ func BenchmarkLaggingTopic(b *testing.B) {
 			l.neighbours = neighbours{B: b, Neighbours: backlog.BasicNeighbours, durability: warmlog.Written}
 			l.store.Memory.Bytes = laggingMemory / 100 * pagecache.DefaultRatio
 			l.store.ReadAheadBytes = laggingMemory / 16
+			l.measureRun = l.stopAndReturn
 			row.change(l)
-			backlog.ReportMediansOf(b, backlog.NeighboursRuns, l.run)
+			backlog.ReportMediansOf(b, backlog.NeighboursRuns, l.measureRun)
 		})
 	}
 }
 
-func (l *lagging) run() (f backlog.Figures) {
+// stopAndReturn writes the backlog, restarts the nodes without their page cache, and measures the group's return.
+func (l *lagging) stopAndReturn() (f backlog.Figures) {
 	dirs := []string{l.newDisk()}
 	if l.isPair {
 		dirs = append(dirs, l.newDisk())
 	}
 	var messages int64
-	l.withNodes(dirs, func(nodes ...*node.Node) {
-		messages = l.fill(nodes)
-		if master := nodes[0].Store(); l.store.PauseRetention { // which has kept the copies waiting
-			f = l.measure(nodeBroker{nodes[0]}, backlog.Job{Dir: dirs[0], Run: func(ctx context.Context) error {
-				master.ResumeRetention()
-				parts.Of(master).BacklogCache.Step(ctx)
-				return nil
-			}})
-		}
-	})
-	if f != nil {
-		return f
-	}
+	l.withNodes(dirs, func(nodes ...*node.Node) { messages = l.fill(nodes) })
 	for _, dir := range dirs {
 		(&backlog.Log{Dir: dir, Bytes: min(l.bytes, 1<<30)}).Evict(l)
 	}
@@ -170,6 +163,9 @@ func (l *lagging) measureDrain(nodes []*node.Node, dir string, messages int64) b
 	runtime.GC() // the blocks of the cache stay for two more seconds
 	runtime.ReadMemStats(&heap)
 	cold := nodes[len(nodes)-1].Store().Stats().Cold
+	if f["received-MB/s"] == 0 { // a short backlog ends within the warm-up
+		clear(f)
+	}
 	f["heap-MiB"], f["hit-share"] = float64(heap.HeapAlloc)/(1<<20), float64(cold.CacheHitBytes)/float64(bytes.Load())
 	return f
 }
@@ -197,4 +193,44 @@ func drainJobs(ctx context.Context, n *node.Node, use func([]message.View)) erro
 		}
 	}
 	return err
+}
+
+// withSideTopic is a broker that sends a further message to the lagging topic for each fifth one.
+type withSideTopic struct {
+	storeBroker
+	sends *atomic.Int64
+}
+
+func (b withSideTopic) Send(ctx context.Context, m *message.Message) error {
+	if b.sends.Add(1)%5 != 0 {
+		return b.storeBroker.Send(ctx, m)
+	}
+	_, err := b.store.Put(ctx, warmlog.PutOptions{}, m, &message.Message{Topic: laggingTopic, Body: m.Body})
+	return err
+}
+
+// sendWhileCopying measures Flushed sends, first while the group keeps up, and then while it lags.
+func (l *lagging) sendWhileCopying() backlog.Figures {
+	var offset atomic.Int64
+	offset.Store(math.MaxInt64)
+	l.durability = warmlog.Flushed
+	l.store.Retention.Readers = func(topic string, _ int32) iter.Seq2[string, int64] {
+		return func(yield func(string, int64) bool) { _ = topic == laggingTopic && yield(laggingGroup, offset.Load()) }
+	}
+	dir := l.newDisk()
+	store, err := warmlog.Open(dir, l.storeOptions())
+	check(l, err)
+	defer func() { check(l, store.Close()) }()
+	broker := withSideTopic{storeBroker{store}, new(atomic.Int64)}
+	next := backlog.Shape{Queues: l.Queues, Body: 64 << 10}.Messages(backlog.Topic)
+	for store.Stats().Written < l.store.Memory.Bytes {
+		check(l, broker.Send(l.Context(), next()))
+	}
+	f := l.measure(broker, backlog.Job{Dir: dir, Run: func(ctx context.Context) error {
+		offset.Store(0)
+		<-ctx.Done()
+		return ctx.Err()
+	}})
+	f["copied-MB"] = float64(store.Stats().Cold.CacheWrittenBytes) / 1e6
+	return f
 }

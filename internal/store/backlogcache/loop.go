@@ -91,8 +91,7 @@ func (c *Cache) step(ctx context.Context, isForced bool) {
 		c.removePassed(ctx, groups)
 	}
 	if mayCopy {
-		span := c.span(horizon)
-		c.copyUpTo(ctx, groups, end-horizon+span, span)
+		c.copyDue(ctx, groups, end, horizon)
 	}
 	if c.writtenBytes.Load() == written {
 		c.pausedUntil = time.Now().Add(min(idleShare*(took+time.Since(began)), maxIdlePause))
@@ -106,8 +105,10 @@ func (c *Cache) position() int64 {
 	return max(c.next, c.store.Log.Min())
 }
 
-// copyUpTo copies the ranges that end at or below a physical offset.
-func (c *Cache) copyUpTo(ctx context.Context, groups []*group, last, span int64) {
+// copyDue copies the ranges that lie within one span after the horizon, or before it.
+func (c *Cache) copyDue(ctx context.Context, groups []*group, logEnd, horizon int64) {
+	span := c.span(horizon)
+	last := logEnd - horizon + span
 	for from, to, ok := c.takeRange(last, span); ok && ctx.Err() == nil; from, to, ok = c.takeRange(last, span) {
 		end := min(to, c.recordsEnd(from))
 		if end <= from || c.isEvicted(from, end) {
@@ -119,7 +120,7 @@ func (c *Cache) copyUpTo(ctx context.Context, groups []*group, last, span int64)
 				break
 			}
 			r := &run{From: from, To: end, Number: number, Groups: slices.Sorted(slices.Values(j.groups))}
-			if err := c.write(ctx, r, j); err != nil && ctx.Err() == nil {
+			if err := c.write(ctx, r, j, horizon); err != nil && ctx.Err() == nil {
 				c.warn(err)
 				break
 			}

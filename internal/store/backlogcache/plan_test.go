@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
@@ -22,6 +23,38 @@ func TestLaggingGroupReadsOnlyItsOwnBytes(t *testing.T) {
 	f.expectShare("newcomer", 0, 0, 0)
 	f.expectShare("billing", 1, 0, 0)
 	f.expectShare("", 0, most, 1)
+}
+
+// The queues share their blocks, and the memory holds the blocks of one run, but not those of two.
+func TestManyQueuesReadEachBlockOnce(t *testing.T) {
+	const many, each, budget = 100, 8, 512 << 10
+	f := newFixture(t, warmlog.Options{ReadAheadBytes: budget})
+	f.move("billing", 0, 0)
+	for i := range many * each {
+		_, err := f.store.Put(t.Context(), warmlog.PutOptions{},
+			storetest.Message(topic(0), int32(i%many), int64(i/many), body), storetest.Message("other", 0, 0, 4*body))
+		must(t, err)
+	}
+	// This takes the backlog away from the end of the log.
+	_, err := f.store.Append(t.Context(), storetest.Message("other", 0, 0, segment*3/4))
+	must(t, err)
+	step(t, f.store)
+	f.restart(nothing)
+	var next [many]int64
+	var b getmessage.Batch
+	defer b.Release()
+	read := storetest.Cost(t, func() {
+		for i := range many * each { // in the order of the log, as Consume reads
+			if id := i % many; next[id] <= int64(i/many) {
+				r := getmessage.Request{Group: "billing", Topic: topic(0), QueueID: int32(id), Offset: next[id]}
+				must(t, f.store.Get(t.Context(), &r, &b))
+				next[id] = b.NextOffset
+			}
+		}
+	})
+	if st := f.stats(); st.CacheHitBytes < st.CacheBytes/2 || read.Bytes-st.ReadBytes > 2*st.CacheBytes {
+		t.Errorf("%d bytes were read: %+v", read.Bytes, st)
+	}
 }
 
 func TestCopiesAreMadeWithoutACall(t *testing.T) {

@@ -18,6 +18,9 @@ const aheadBlocks = 4
 var errChecksum = errors.New("checksum mismatch")
 
 // Read implements [readahead.Sorted].
+//
+// After a block that several queues share, it reads no further one. The readers of 1,000 queues would otherwise be in
+// several runs at once, and evict each block before its other queues have used it.
 func (c *Cache) Read(
 	ctx context.Context, name readahead.Name, spans []readahead.Span, need int,
 ) (_ *readahead.Buffer, n int) {
@@ -29,7 +32,7 @@ func (c *Cache) Read(
 	var last entry
 	for n < len(spans) {
 		how := wait
-		if n >= need {
+		if n >= need || last.isShared() {
 			how = peek
 		}
 		b, e := c.blockOf(ctx, name.Group, queue.at(spans[n].From), how)
@@ -54,7 +57,8 @@ func (c *Cache) Read(
 		return nil, 0
 	}
 	c.hitBytes.Add(int64(len(out.Bytes)))
-	if end := queue.at(spans[n-1].From); len(spans) > 1 || end == last.last { // else it may be a single lookup
+	end := queue.at(spans[n-1].From)
+	if isSequential := len(spans) > 1 || end == last.last; isSequential && !last.isShared() {
 		c.readAhead(name.Group, end)
 	}
 	return out, n

@@ -96,6 +96,9 @@ type entry struct {
 	part
 }
 
+// isShared reports whether the block has records of several queues.
+func (e entry) isShared() bool { return e.first.at(0) != e.last.at(0) }
+
 // directory has the encoded entries of a run.
 type directory []byte
 

@@ -6,27 +6,35 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/base/iosched"
+	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/readahead"
 	"github.com/warmlog/warmlog/pagecache"
 )
 
-// flushBytes is the size from which on the buffer of a writer goes to the file. The scheduler divides it further.
-const flushBytes = 1 << 20
+const (
+	// flushBytes is the size from which on the buffer of a writer goes to the file. The scheduler divides it further.
+	flushBytes = 128 << 10
+	// After each flush the writer pauses for this many times as long, unless it is late. At the full rate of the
+	// scheduler, the 99th percentile of Flushed appends doubles on a cloud volume (BenchmarkLaggingTopic).
+	pauseShare = 3
+)
 
 // errWithdrawn ends the writing of a run that is no longer wanted.
 var errWithdrawn = errors.New("the run was removed")
 
 // writer writes the file of one run.
 type writer struct {
-	cache *Cache
-	run   *run
-	file  *os.File
+	cache  *Cache
+	run    *run
+	file   *os.File
+	lateAt int64 // the end of the log at which the next range is due
 
 	// The segment of the run's range.
 	base    int64
@@ -41,7 +49,7 @@ type writer struct {
 }
 
 // write writes a run for a job, and adds it to the list. It leaves out the records that are not resident or not intact.
-func (c *Cache) write(ctx context.Context, r *run, j *job) (err error) {
+func (c *Cache) write(ctx context.Context, r *run, j *job, horizon int64) (err error) {
 	// The run is pending before any byte of the log is read, so a change of the log either withdraws it or came earlier.
 	c.mu.Lock()
 	if c.next < r.To { // the log was truncated since the plan
@@ -50,7 +58,7 @@ func (c *Cache) write(ctx context.Context, r *run, j *job) (err error) {
 	}
 	c.pending = r
 	c.mu.Unlock()
-	w := &writer{cache: c, run: r}
+	w := &writer{cache: c, run: r, lateAt: r.To + horizon}
 	err = w.writeFile(ctx, j.extents)
 	if err != nil || len(w.directory) == 0 || !c.commit(r) {
 		c.remove(func(other *run) bool { return other == r })
@@ -179,7 +187,12 @@ func (w *writer) endAndFlush(ctx context.Context) error {
 	if len(w.buffer) < flushBytes {
 		return nil
 	}
-	return w.flush(ctx, len(w.buffer)-len(w.buffer)%os.Getpagesize())
+	began := time.Now()
+	err := w.flush(ctx, len(w.buffer)-len(w.buffer)%os.Getpagesize())
+	if err == nil && w.cache.store.Dispatched() < w.lateAt {
+		wake.Pause(ctx, pauseShare*time.Since(began))
+	}
+	return err
 }
 
 // flush writes the first n bytes of the buffer. Each piece goes to the disk in its turn, and leaves the page cache at
