@@ -23,7 +23,8 @@
 //
 //   - Written: records are copied into a mapping of the segment. Appends that are large for the rate of the log, and
 //     those of [Appender.Buffer], are buffered and written by one system call. Both survive a crash of the process. On
-//     btrfs, and on other systems than Linux, all are written so.
+//     btrfs, and on other systems than Linux, all are written so. The written bytes go to the disk in small steps,
+//     before their sync.
 //   - Flushed: records are buffered until [Appender.Commit] writes and syncs them. Concurrent callers share one sync
 //     (group commit); the high watermark moves after it. While syncs are small, zeros are synced ahead of the log.
 //
@@ -48,7 +49,8 @@
 // # Files
 //
 // batch.go decides where the last whole batch ends. zeros.go writes the zeros ahead of a Flushed log, and decides when
-// they are worth their cost. end.go refuses an end at which appends would destroy records.
+// they are worth their cost. writebehind.go keeps the syncs of a Written log short. end.go refuses an end at which
+// appends would destroy records.
 //
 // # Concurrency
 //

@@ -60,7 +60,7 @@ func TestLargeAppendsBypassSmallPiecesAndSmallPages(t *testing.T) {
 // At a high rate, large batches are copied into the mapping, whose written part is dropped from the page table. The
 // files must have all bytes, also of a batch that spans two segments.
 func TestLargeBatchesOfABusyLogAreMapped(t *testing.T) {
-	const segmentSize, batch = 3 * dropStep, 64
+	const segmentSize, batch = 3 * maxPiece, 64
 	openBoth(t, segmentSize, 0, func(string) {}, func(l *Log, a *Appender) {
 		a.prepared.quit() // the test sets the rate
 		a.prepared.done.Wait()

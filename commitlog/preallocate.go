@@ -23,6 +23,8 @@ type preallocator struct {
 	quit context.CancelFunc
 	done sync.WaitGroup
 
+	behind writeBehind // idle in Flushed mode
+
 	space *reserve.Reserve // that of the store, or one of its own if the log has none
 	// bySystemCall is set if no record may be copied into a mapping: see [fsutil.MayStoreMapped].
 	bySystemCall bool
@@ -63,10 +65,12 @@ func (p *preallocator) start(a *Appender) {
 	p.piece.Store(minPiece)
 	ctx, quit := context.WithCancel(context.Background())
 	p.quit = quit
+	p.behind.due = make(chan *segmentWriter, 1)
+	p.done.Go(func() { p.behind.run(ctx) })
 	p.done.Go(func() { p.run(ctx) })
 }
 
-// stop ends the goroutine. The caller must not hold the appender's lock.
+// stop ends the goroutines. The caller must not hold the appender's lock.
 func (p *preallocator) stop() {
 	p.quit()
 	p.done.Wait()
@@ -119,6 +123,7 @@ func (p *preallocator) prepare(end int64, pace pace) {
 	if p.a.o.Flushed {
 		p.syncZeros(cur, end, rate)
 	} else {
+		p.behind.advance(cur, mapped, p.a.Written(), pace.piece())
 		p.prepareSpace(cur, end, rate)
 	}
 	if mapped != nil {
@@ -145,7 +150,6 @@ func (p *preallocator) prepareSpace(cur *segmentWriter, end, rate int64) {
 // prepareMapping prepares the pages after end, so that records can be copied into them without faults.
 func (p *preallocator) prepareMapping(cur *segmentWriter, mapped *mapfile.File, end int64, pace pace) {
 	rate, piece := int64(pace.rate), pace.piece()
-	cur.dropWritten(mapped, end)
 	p.piece.Store(piece)
 	p.maxMapped.Store(pieceFor(rate) / pieceAppends)
 	if p.bypassed.Load() {

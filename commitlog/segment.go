@@ -34,9 +34,9 @@ type segmentWriter struct {
 	// filled is the physical offset below which bytes were written, records or zeros. Stored under
 	// preallocator.writeMu.
 	filled atomic.Int64
-	// dropped is the byte of the segment below which dropWritten has emptied the mapping. Used by the preallocator.
-	dropped int64
-	named   bool // the name of the file is durable; used by the leader of a group commit
+	// finished is the byte of the segment below which writeBehind has taken the records. Stored by the preallocator.
+	finished atomic.Int64
+	named    bool // the name of the file is durable; used by the leader of a group commit
 }
 
 // createSegment creates a segment, with disk space for a first step. If the process has too many open files or
@@ -115,20 +115,6 @@ func (a *Appender) open(w *segmentWriter, from int64) (err error) {
 		w.mapped, err = mapfile.Open(w.Path(), w.Size, mapfile.ReadWrite)
 	}
 	return err
-}
-
-// dropStep is the unit of [segmentWriter.dropWritten] in bytes. It does not split a huge page.
-const dropStep = maxPiece
-
-// dropWritten removes the pages below a physical offset from the writer's mapping. They stay in the page cache.
-// Otherwise a sync would protect them one by one, and interrupt the appending thread for each: that took a fifth of
-// all processor time.
-func (w *segmentWriter) dropWritten(mapped *mapfile.File, end int64) {
-	to := min(end-w.Base, w.Size) / dropStep * dropStep
-	if to > w.dropped {
-		mapped.Drop(w.dropped, to)
-	}
-	w.dropped = to
 }
 
 // hasFullSize reports whether the file still has the size of a segment.

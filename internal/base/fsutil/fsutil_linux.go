@@ -98,6 +98,12 @@ func SyncData(f *os.File) error {
 	}
 }
 
+// StartWriteBack begins to write the dirty pages among the first n bytes of a file, and does not wait for them. n is
+// above 0. A write that fails is reported by the next [SyncData], because only a call that waits consumes the error.
+func StartWriteBack(f *os.File, n int64) {
+	_ = control(f, func(fd int) error { return unix.SyncFileRange(fd, 0, n, unix.SYNC_FILE_RANGE_WRITE) })
+}
+
 // WriteBack writes a dirty range of a file to the disk and waits for it. It makes nothing durable, but leaves less
 // work to the next [SyncData].
 func WriteBack(f *os.File, off, n int64) {

@@ -11,6 +11,7 @@ func Sync(paths, _ []string) error            { return SyncEach(paths) }
 func SyncsAll([]string) bool                  { return false }
 func Exchange(string, string) error           { return errors.ErrUnsupported }
 func SyncData(f *os.File) error               { return f.Sync() }
+func StartWriteBack(*os.File, int64)          {}
 func WriteBack(*os.File, int64, int64)        {}
 func WriteOut(*os.File, int64, int64) error   { return nil }
 func Allocate(f *os.File, off, n int64) error { return allocateByWriting(f, off, n) }
