@@ -1,8 +1,10 @@
 package backlogcache_test
 
 import (
+	"iter"
 	"os"
 	"path/filepath"
+	"sync"
 	"testing"
 
 	"github.com/warmlog/warmlog"
@@ -10,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
+	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
 // onSmallDisk returns a store with a log of 16 MiB, and a cache of a fifth of that, on a disk of its own.
@@ -65,8 +68,23 @@ func TestCacheGoesBeforeALimitApplies(t *testing.T) {
 	}
 }
 
+// stall blocks the cache within a step until the test ends, so that it cannot shrink by itself.
+func (f *fixture) stall() {
+	var once sync.Once
+	entered := make(chan struct{})
+	f.options.Retention.Readers = func(string, int32) iter.Seq2[string, int64] {
+		once.Do(func() { close(entered) })
+		<-f.Context().Done()
+		return nil
+	}
+	must(f, f.store.SetRetention(f.options.Retention))
+	go parts.Of(f.store).BacklogCache.Step(f.Context()) // Close waits for it
+	waitfor.Receive(f, "a step", entered)
+}
+
 func TestAppendsTakeTheSpaceOfTheCache(t *testing.T) {
 	f := onSmallDisk(t, warmlog.Retention{})
+	f.stall()
 	disktest.Fill(t, filepath.Dir(f.dir))
 	// Beyond what is allocated ahead, only the cache has space for these.
 	p := parts.Of(f.store)
