@@ -46,6 +46,8 @@ type Cache struct {
 	store    Store // see Start
 	opened   int64 // the end of the log at Start
 	blocks   blocks
+	// isStarted is set by Start. The recovery reads records before that, when the runs are not checked yet.
+	isStarted atomic.Bool
 
 	size, hitBytes, writtenBytes atomic.Int64
 	due                          chan struct{} // see Notify
@@ -101,6 +103,7 @@ func (c *Cache) Start(s Store, end int64) {
 		c.next = max(c.next, c.runs[len(c.runs)-1].To)
 	}
 	c.opened = end
+	c.isStarted.Store(true)
 }
 
 // Close waits for the reads in the background. If isClean is set, the next Open finds the runs. The caller has ended

@@ -24,7 +24,7 @@ var errChecksum = errors.New("checksum mismatch")
 func (c *Cache) Read(
 	ctx context.Context, name readahead.Name, spans []readahead.Span, need int,
 ) (_ *readahead.Buffer, n int) {
-	if c == nil || c.size.Load() == 0 {
+	if c == nil || c.size.Load() == 0 || !c.isStarted.Load() {
 		return nil, 0
 	}
 	queue := keyOf(name.Topic, name.QueueID, 0)
