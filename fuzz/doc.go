@@ -20,6 +20,7 @@
 //	FuzzRaw          a part of another node's log       complete records and blanks, or an error
 //	FuzzPull         a pull                             the table of statuses
 //	FuzzColdReads    appends, reads, cuts of a slave    the records that the log has now, never earlier ones
+//	FuzzBacklogCache the same, at the edges of runs     the same; a record that only an intact run has is a hit
 //
 // Parsers that are not exported have fuzz tests in their own package: replication, broker and its subpackages, and
 // those of the queue table, the tombstones and the archive. run.sh finds them.

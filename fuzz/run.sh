@@ -19,7 +19,7 @@ if [ -z "${TMPDIR:-}" ] && [ -d /dev/shm ] && [ -w /dev/shm ]; then
 fi
 for target in "$@"; do
 	export TMPDIR="$fast"
-	[ "$target" != FuzzColdReads ] || TMPDIR=$disk # a tmpfs is always resident
+	case $target in FuzzColdReads | FuzzBacklogCache) TMPDIR=$disk ;; esac # a tmpfs is always resident
 	file=$(echo "$targets" | sed -n "s/:func $target\$//p")
 	if [ -z "$file" ]; then
 		echo "$0: there is no fuzz target $target" >&2
