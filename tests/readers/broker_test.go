@@ -12,6 +12,9 @@ import (
 
 // The readers of a broker.
 
+// pullers is the group of all pulls at a broker. They name their offsets, and commit none.
+const pullers = "pullers"
+
 // numberIn returns a field of an answer, or 0.
 func numberIn(answer *remoting.Command, name string) int64 {
 	n, _ := strconv.ParseInt(brokertest.Field(answer, name), 10, 64)
@@ -27,7 +30,7 @@ func brokerPull(r *reading) {
 	brokers := map[int64]*place{0: r.master, 1: r.slave}
 	offset, at := int64(1), r.place
 	waitfor.True(r.t, "the end of the queue", func() bool {
-		answer := brokertest.Ask(r.t, at.conn, brokertest.Pull("pullers", topic, 0, offset))
+		answer := brokertest.Ask(r.t, at.conn, brokertest.Pull(pullers, topic, 0, offset))
 		r.encoded(answer.Body)
 		r.lost(numberIn(answer, "lostMessages"))
 		offset, at = numberIn(answer, "nextBeginOffset"), brokers[numberIn(answer, "suggestWhichBrokerId")]

@@ -2,6 +2,7 @@
 //
 //	table_test.go    the readers, and what each gets in each state
 //	states_test.go   how messages are removed, hidden, corrupted and repaired, and where they are then read
+//	cached_test.go   the same states, when the messages come from the backlog cache
 //	renewal_test.go  the state that a repair brings back
 //	end_test.go      where a reader finds the end of a queue
 //

@@ -28,16 +28,24 @@ type reading struct {
 	reports []string
 }
 
-// read runs a reader at a place. It returns the results, followed by the reports in brackets.
-func (w *world) read(at *place, reader func(*reading)) string {
+// read runs a reader at a place. It returns the results, followed by the reports in brackets, and whether the backlog
+// cache has served any of them.
+func (w *world) read(at *place, reader func(*reading)) (got string, hasHit bool) {
 	r := &reading{world: w, place: at}
 	r.ctx, r.stop = context.WithTimeout(w.t.Context(), waitfor.Limit)
 	defer r.stop()
-	w.during(at, func() { reader(r) })
+	w.during(at, func() {
+		if w.isCached {
+			w.evict()
+		}
+		before := w.hitBytes()
+		reader(r)
+		hasHit = w.hitBytes() > before
+	})
 	if len(r.reports) > 0 {
 		r.got = append(r.got, "["+strings.Join(r.reports, ", ")+"]")
 	}
-	return strings.Join(r.got, " ")
+	return strings.Join(r.got, " "), hasHit
 }
 
 // newGroup returns a group that has had message 0 only.
@@ -105,7 +113,9 @@ func (r *reading) failed(err error) bool {
 
 func (r *reading) corruption(file string, offset int64) {
 	base, _ := layout.ParseFileName(filepath.Base(file))
-	if filepath.Dir(file) != layout.Store(r.dir).CommitLog() {
+	isInLog := func(p *place) bool { return filepath.Dir(file) == layout.Store(p.dir).CommitLog() }
+	isAtSlave := r.isCached && isInLog(r.slave) // a master sends its slave the readers of records on disk
+	if !isInLog(r.place) && !isAtSlave {
 		r.report("corrupt " + file)
 		return
 	}

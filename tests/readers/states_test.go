@@ -36,16 +36,17 @@ const (
 	repaired                       // message 2 is corrupt whenever a reader begins, and the other node has it
 	repairedLate                   // its header was corrupt at Open, and readers had given it up before the repair
 	repairedTrim                   // the same for the record that has trimmed the queue below message 3
+	untouched                      // nothing
 
 	cut     = trimmed | aged | repairedTrim
 	corrupt = badBody | badHeader
-	intact  = badEntry | repaired | repairedLate
+	intact  = badEntry | repaired | repairedLate | untouched
 )
 
 var states = map[string]state{
 	"deleted": deleted, "trimmed": trimmed, "aged": aged, "expired": expired, "hidden": hidden,
 	"corrupt body": badBody, "corrupt header": badHeader, "wrong entry": badEntry,
-	"repaired": repaired, "repaired late": repairedLate, "repaired trim": repairedTrim,
+	"repaired": repaired, "repaired late": repairedLate, "repaired trim": repairedTrim, "untouched": untouched,
 }
 
 // groups is the number of consumer groups of each kind. Each reader that changes the progress of a group takes its own.
@@ -57,6 +58,7 @@ func groupName(n int) string { return "group" + strconv.Itoa(n) }
 type world struct {
 	*pair
 	state    state
+	isCached bool                        // see cached_test.go
 	names    []string                    // of all messages, in the order of the log
 	places   map[string]warmlog.Appended // by name
 	times    []int64                     // store times of 0 to 5
@@ -67,9 +69,12 @@ type world struct {
 	used     int                         // groups
 }
 
-func newWorld(t *testing.T, s state, isBroker bool) *world {
-	w := &world{pair: newPair(t), state: s, places: map[string]warmlog.Appended{}}
+func newWorld(t *testing.T, s state, isBroker, isCached bool) *world {
+	w := &world{pair: newPair(t), state: s, isCached: isCached, places: map[string]warmlog.Appended{}}
 	w.isBroker = isBroker
+	if isCached {
+		w.enableCache()
+	}
 	w.open()
 	w.createTopic()
 	for i := range 6 {
@@ -82,9 +87,13 @@ func newWorld(t *testing.T, s state, isBroker bool) *world {
 	}
 	w.beginReaders()
 	w.awaitCopy()
-	w.readOnly = w.openReadOnly()
-	shown(t, w.readOnly.store)
-	w.change()
+	if isCached {
+		w.changeWithCache()
+	} else {
+		w.readOnly = w.openReadOnly()
+		shown(t, w.readOnly.store)
+		w.change()
+	}
 	w.awaitCopy()
 	return w
 }
@@ -159,9 +168,11 @@ func (w *world) change() {
 		w.retain(w.master, warmlog.Retention{MaxAge: age})
 		w.awaitCopy()
 		w.retain(w.slave, warmlog.Retention{MaxAge: age})
-		waitfor.True(w.t, "the master learns that no node has the messages", func() bool {
-			return !parts.Of(w.master.store).History.HasOlder(w.t.Context(), topic, 0)
-		})
+		for _, at := range []*place{w.master, w.slave} {
+			waitfor.True(t, "each node learns that no other one has the messages", func() bool {
+				return !parts.Of(at.store).History.HasOlder(t.Context(), topic, 0)
+			})
+		}
 		waitfor.True(t, "the master saves that for other processes", func() bool {
 			other, err := warmlog.Open(w.master.dir, warmlog.Options{ReadOnly: true})
 			must(t, err)
@@ -277,13 +288,20 @@ func (w *world) eachPlace(tool string, read func(name string, at *place)) {
 	if w.isBroker {
 		return
 	}
-	read("tool", &place{dir: w.master.dir, tool: tool})
-	read("new read-only store", w.openReadOnly())
+	// The tool and the read-only stores have no backlog cache, so one state shows that its files do not disturb them.
+	if !w.isCached || w.state == untouched {
+		read("tool", &place{dir: w.master.dir, tool: tool})
+		other := w.openReadOnly()
+		read("new read-only store", other)
+		must(w.t, other.store.Close()) // its mappings would keep the log resident
+	}
 	if w.state&(badEntry|repaired) != 0 { // each reader has had a reopened store
 		return
 	}
-	w.readOnly.store.Bounds() // pulls look at the writer only at the end of a queue
-	read("running read-only store", w.readOnly)
+	if !w.isCached {
+		w.readOnly.store.Bounds() // pulls look at the writer only at the end of a queue
+		read("running read-only store", w.readOnly)
+	}
 	w.close()
 	if w.state != hidden { // a master that needs no slave shows its whole log after a restart
 		w.openMaster()

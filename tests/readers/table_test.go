@@ -154,10 +154,15 @@ func (c cells) of(t *testing.T, s state) string {
 
 func TestEveryReaderInEveryState(t *testing.T) {
 	long.Slow(t)
+	compareAll(t, false)
+}
+
+// compareAll compares the readers of nodes and brokers with the table, in each state and at each place.
+func compareAll(t *testing.T, isCached bool) {
 	tool := testproc.Build(t, testproc.Tool)
 	storetest.Each(t, states, func(t *testing.T, s state) {
 		storetest.Each(t, map[string]bool{"nodes": false, "brokers": true}, func(t *testing.T, isBroker bool) {
-			w := newWorld(t, s, isBroker)
+			w := newWorld(t, s, isBroker, isCached)
 			var differences []string
 			defer func() { // at the end, because a test that has failed waits for nothing
 				for _, d := range differences {
@@ -179,8 +184,12 @@ func (w *world) compare(where string, at *place) (differences []string) {
 			if !r.isAt(at) {
 				continue
 			}
-			if got := w.read(at, r.read); got != want {
+			got, hasHit := w.read(at, r.read)
+			if got != want {
 				differences = append(differences, fmt.Sprintf("%s at the %s: %q, want %q", r.name, where, got, want))
+			}
+			if !hasHit && w.mustHit(r, at) {
+				differences = append(differences, fmt.Sprintf("%s at the %s: nothing from the cache", r.name, where))
 			}
 		}
 	}
