@@ -172,7 +172,10 @@ func (c *puller) take(p *process, result node.PullResult) {
 	if c.isNew && !c.hasBegun { // it begins at the first message that is left
 		c.maySkip[c.queue] = first.offset
 	}
-	c.hasBegun = c.hasBegun || !c.hasMarks || p.state.Epoch > 0 || result.NextOffset > 0 // not at an empty slave
+	// A consumer does not begin at an empty slave, or at one that only sends it on because offset 0 is gone. The master
+	// then moves it to the first offset of its group, which has lost nothing.
+	isSentOn := c.batch.Status == getmessage.OffsetTooSmall && !result.Moved
+	c.hasBegun = c.hasBegun || !c.hasMarks || p.state.Epoch > 0 && !isSentOn || result.NextOffset > 0
 	if !c.hasMarks {
 		c.noteLimits(p, first.offset, result)
 	}
@@ -188,13 +191,13 @@ func (c *puller) noteLimits(p *process, first int64, result node.PullResult) {
 	c.noteDeleted()
 	isReplaced := (p.state.Epoch < c.epoch || p.sharesEpoch()) && c.r.mayLose(time.Now())
 	isChosen := result.Moved || c.next.Offset == node.Committed
-	to := c.offset
-	if isReplaced {
-		to = result.NextOffset
+	from, to := c.offset, c.offset
+	if isReplaced { // after a restart, the consumer can begin below the offset that it had reached there
+		from, to = min(from, first), result.NextOffset
 	} else if isChosen && c.sinceReset.isMissedAt(p) {
 		to = first
 	}
-	for offset := c.offset; offset < to; offset++ {
+	for offset := from; offset < to; offset++ {
 		c.unprotected[place{c.queue, offset}] = true
 	}
 	if !isReplaced {
