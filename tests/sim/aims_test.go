@@ -30,6 +30,8 @@ var aims = map[uint64]string{
 	78:  "wrong-age",
 	84:  "late-successor",
 	96:  "two-masters",
+	110: "returning-group", 121: "returning-group",
+	160: "replaced-backlog",
 }
 
 // guards has the planted bugs that the fixed seeds must find, each with the drill that shows it. That is empty if a
@@ -57,6 +59,9 @@ var guards = map[string]string{
 	"expiry-is-final": "wrong-age", "expired-objects-pruned": "wrong-age",
 	"sweep-ignores-members": "late-successor", "sweeps-fork": "two-masters",
 	"sweeps-other-log": "", "clock-key-repeats": "",
+
+	"truncated-run-stays": "replaced-backlog", "run-outlives-segment": "",
+	"credit-ignored": "returning-group", "runs-keep-space": "returning-group", "close-drops-runs": "returning-group",
 }
 
 // aimedSeeds returns the seeds that are aimed at a drill, or all of them if its name is empty.

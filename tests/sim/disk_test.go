@@ -29,6 +29,7 @@ type disk struct {
 	device    uint64
 	synced    map[uint64]syncedFile // by inode; nil in a run without power cuts
 	syncs     int                   // that have begun
+	flipped   map[filePlace]bool    // the bytes that flip has changed
 	isFull    bool
 	freed     time.Time // when it was last full
 }
@@ -39,8 +40,14 @@ type syncedFile struct {
 	sync    int
 }
 
+// filePlace names a byte of a file.
+type filePlace struct {
+	path string
+	at   int64
+}
+
 func newDisk(root string, hasPowerCuts bool) disk {
-	d := disk{root: root, dir: filepath.Join(root, "store")}
+	d := disk{root: root, dir: filepath.Join(root, "store"), flipped: map[filePlace]bool{}}
 	check(os.Mkdir(root, 0o700))
 	check(unix.Mount("tmpfs", root, "tmpfs", 0, fmt.Sprint("size=", diskBytes, ",huge=never")))
 	var s unix.Stat_t
@@ -278,6 +285,7 @@ func (d *disk) flip(path string, at int64) {
 	b := []byte{readFile(path, at+1)[at] ^ 0x40}
 	_, err = f.WriteAt(b, at)
 	check(err)
+	d.flipped[filePlace{path, at}] = true
 	if synced := d.synced[inode(info)].content; at < int64(len(synced)) {
 		synced[at] = b[0]
 	}

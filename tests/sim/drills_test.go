@@ -86,6 +86,9 @@ var drills = []drill{
 	{"uncopied-work", drillUncopiedWork, (*run).showsUncopied},
 	{"lost-results", drillLostResults, func(r *run) bool { return !r.hasLease() && !r.limits.isSet }},
 	{"last-copy", drillLastCopy, func(r *run) bool { return r.leadsAlone() && !r.hasArchive() }},
+	{"returning-group", drillReturningGroup, (*run).cachesPlainLogs},
+	{"returning-group", drillReturningGroup, (*run).cachesPlainLogs},
+	{"replaced-backlog", drillReplacedBacklog, func(r *run) bool { return r.cachesPlainLogs() && !r.hasLease() }},
 }
 
 // fittingDrills returns the drills that the configuration allows.

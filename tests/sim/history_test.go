@@ -31,6 +31,7 @@ type history struct {
 	trace   bytes.Buffer
 	excused []string
 	checks  tally
+	cached  cacheFigures // of the processes that have ended
 }
 
 // outcome is the last line that the process of a seed prints.
@@ -40,6 +41,7 @@ type outcome struct {
 	Broken    string   // the rule; empty if the run has passed
 	Excused   []string // the known faults that it has met
 	Checks    tally
+	Cached    cacheFigures
 }
 
 func newHistory() history { return history{began: time.Now(), digest: sha256.New(), checks: tally{}} }
@@ -100,7 +102,7 @@ func (r *run) stop(v violation) {
 // finish prints the result, and ends the process. The disks go with its namespace.
 func (r *run) finish(broken string) {
 	digest := fmt.Sprintf("%x", r.digest.Sum(nil)[:8])
-	result, err := json.Marshal(outcome{digest, time.Since(r.began), broken, r.excused, r.checks})
+	result, err := json.Marshal(outcome{digest, time.Since(r.began), broken, r.excused, r.checks, r.cached})
 	check(err)
 	simrt.WriteCoverage()
 	if *trace {

@@ -33,6 +33,9 @@ import (
 // delayLevels are those of all stores and schedulers.
 var delayLevels = []time.Duration{time.Second, 8 * time.Second}
 
+// threshold is the distance from the end of a log at which a record counts as a backlog, in bytes.
+const threshold = 16 << 10
+
 // machine outlasts the processes of its node.
 type machine struct {
 	disk
@@ -75,6 +78,7 @@ type process struct {
 	loops  sync.WaitGroup
 
 	promises []promise // that are not safe yet
+	growth   growth    // of its log
 
 	isDead  bool // nothing counts that it does from now on
 	remains image
@@ -103,7 +107,7 @@ func (m *machine) storeOptions() warmlog.Options {
 		Policy: getmessage.Distance, ReadAheadBytes: 2 << 20,
 		Clock: func() time.Time { return time.Now().Add(m.skew) },
 	}
-	o.Memory.Bytes = 16 << 10 // a short backlog is read from a slave
+	o.Memory.Bytes = threshold // a short backlog is read from a slave
 	return o
 }
 
@@ -270,6 +274,7 @@ func (p *process) close() (err error) {
 	}
 	if p.Node != nil {
 		err = errors.Join(err, p.Close())
+		p.countCache()
 	}
 	if p.voter != nil {
 		err = errors.Join(err, p.voter.Close())
@@ -368,6 +373,10 @@ func (r *run) beforeSync(fd int, isWhole bool) {
 		p := m.process
 		if uint64(s.Dev) != m.device || p == nil || p.isDead {
 			continue
+		}
+		// The backlog cache outlasts a restart only if the dates of the log are still those at the end of Close.
+		if isClosing := p.ctx.Err() != nil; isClosing && r.hasCache && s.Mode&unix.S_IFMT == unix.S_IFDIR {
+			simrt.Atomically(m.dateFiles)
 		}
 		var contents map[uint64]syncedFile
 		simrt.Atomically(func() { contents = m.contents(fd, isWhole) })

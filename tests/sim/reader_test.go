@@ -34,6 +34,8 @@ type reader struct {
 	sinceReset *sinceReset
 	// rejects reports whether the filter of the group rejects a message. nil: it has none.
 	rejects func(id string) bool
+	// stoppedUntil is the time at which the loops of [reader.consume] go on.
+	stoppedUntil time.Time
 	// isWorkQueue is set for a group of package group, which learns only the number of its lost messages.
 	isWorkQueue bool
 }
@@ -213,6 +215,7 @@ func (g *reader) consume(o node.ConsumeOptions, handle func(*process, *node.Resu
 					handle(p, o.Results, records)
 				}
 				g.r.dawdle(p.ctx)
+				g.awaitReturn(p.ctx)
 				return nil
 			})
 			if p.ctx.Err() == nil && !p.isDead && !p.hasLostFiles {

@@ -79,6 +79,7 @@ func (r *run) observe() {
 		var end origin
 		if p := m.process; p.isOpen() {
 			end = p.originOf(p.logEnd())
+			p.growth.note(end.end)
 		}
 		if last := len(m.stages) - 1; last >= 0 {
 			if m.stages[last].origin == end {

@@ -49,6 +49,7 @@ type run struct {
 	limits       limits
 	archive      *archiving // nil: the run has none
 	catalogue    *catalogue // likewise
+	hasCache     bool       // the nodes write and read the backlog cache
 
 	round      round
 	weak       []period             // in which the group may lose what it has acknowledged
@@ -98,6 +99,9 @@ func newRun(seed uint64) *run {
 	}
 	if seed%archiveEvery == 0 && !isOmitted("archive") {
 		r.config = r.withArchive(plan)
+	}
+	if usesCache(seed) {
+		r.config = r.withCache()
 	}
 	if r.hasLease() && r.nodes == 3 && seed%votersEvery == 0 && !isOmitted("voters") {
 		r.hasVoters, r.ttl = true, votersTTL

@@ -187,12 +187,14 @@ func TestSeeds(t *testing.T) {
 	seeds := chooseSeeds(t)
 	var simulated, processor time.Duration
 	excused, checks, reached := map[string][]uint64{}, tally{}, coverage{}
+	var caches cacheTally
 	newSimulator(t, nil).runAll(t.Context(), seeds, func(r result) bool {
 		simulated, processor = simulated+r.Simulated, processor+r.processor
 		for _, name := range r.Excused {
 			excused[name] = append(excused[name], r.seed)
 		}
 		reached.add(r.profile)
+		caches.add(r)
 		for rule, c := range r.Checks {
 			checks.add(rule, c)
 		}
@@ -206,6 +208,7 @@ func TestSeeds(t *testing.T) {
 	t.Logf("%d seeds from %d on have simulated %v in %v of processor time; seeds with known faults: %v",
 		len(seeds), seeds[0], simulated.Round(time.Second), processor.Round(time.Second), excused)
 	t.Logf("the checks of all seeds:\n%v", checks)
+	caches.report(t)
 	if *coverFile != "" {
 		if err := os.WriteFile(*coverFile, reached.profile(), 0o600); err != nil {
 			t.Error(err)

@@ -64,6 +64,14 @@ var edits = []edit{
 			"SimBeforeSync(int(a1), trap == simSyncfs) }"),
 	{"syscall/syscall_linux.go", "", "var SimBeforeSync func(fd int, isWhole bool)\n"},
 
+	// So do the two system calls that report residency.
+	after("syscall/syscall_linux.go", "func Syscall(trap, a1, a2, a3 uintptr) (r1, r2 uintptr, err Errno) {",
+		"if SimHidesResidency && trap == SYS_MINCORE { return 0, 0, ENOSYS }"),
+	after("syscall/syscall_linux.go",
+		"func Syscall6(trap, a1, a2, a3, a4, a5, a6 uintptr) (r1, r2 uintptr, err Errno) {",
+		"if SimHidesResidency && trap == simCachestat { return 0, 0, ENOSYS }"),
+	{"syscall/syscall_linux.go", "", "var SimHidesResidency bool\n"},
+
 	// A run ends its process itself.
 	{"testing/newcover.go", "", "func SimWriteCoverage() { if cover.mode != \"\" { coverReport() } }\n"},
 }

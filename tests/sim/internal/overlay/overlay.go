@@ -76,9 +76,10 @@ func editLibrary(version, src string) (map[string]string, error) {
 	if version != fitsGo && !strings.HasPrefix(version, fitsGo+".") {
 		return nil, fmt.Errorf("%w: this is %s", ErrOtherGo, version)
 	}
+	const calls = "package syscall\nconst simSyncfs, simCachestat = %d, %d\n"
 	sources := map[string]string{
 		filepath.Join(src, "runtime/sim.go"): runtimeSource,
-		filepath.Join(src, "syscall/sim.go"): fmt.Sprintf("package syscall\nconst simSyncfs = %d\n", unix.SYS_SYNCFS),
+		filepath.Join(src, "syscall/sim.go"): fmt.Sprintf(calls, unix.SYS_SYNCFS, unix.SYS_CACHESTAT),
 	}
 	for _, e := range edits {
 		path := filepath.Join(src, e.file)

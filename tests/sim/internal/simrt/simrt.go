@@ -19,6 +19,10 @@ func Atomically(do func()) { do() }
 // It may sleep.
 func BeforeSync(func(fd int, isWhole bool)) {}
 
+// HideResidency makes mincore and cachestat fail from now on. All pages of a tmpfs are resident, so a store would never
+// make a cold read. Without these calls, it treats the records beyond its threshold as not resident.
+func HideResidency() {}
+
 // WriteCoverage writes the profile of -test.coverprofile, if the program was built with coverage. Package testing does
 // that only when all tests have returned, which a run that breaks a rule never does.
 func WriteCoverage() {}
