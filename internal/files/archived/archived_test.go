@@ -204,6 +204,20 @@ func TestReadersFetchOnlyWhatTheyNeedAndShareRequests(t *testing.T) {
 	})
 }
 
+func TestReaderSkipsNothingInTheRootOfAnotherWriter(t *testing.T) {
+	bucket := buckettest.New(t)
+	c, reader := newClient(t, bucket, 1<<20), remote.Name{Topic: "t"}
+	// Message 1 is in the second object of the first writer, and in the first object of the second one.
+	for i, counts := range [][]int{{1, 2, 1}, {2, 1, 1}} {
+		r := write(t, bucket, 3, 1, func(object int64, _ int32) int { return counts[object] })
+		r.Writer = ID(1 + i)
+		run, err := c.Read(t.Context(), r, reader, 1)
+		if must(t, err); run.First != 1 {
+			t.Errorf("the run of writer %d begins at %d, want 1", r.Writer, run.First)
+		}
+	}
+}
+
 func TestQueuesOfOneLoopShareRequestsInAnyOrder(t *testing.T) {
 	const objects, queues, each = 10, 100, 25
 	synctest.Test(t, func(t *testing.T) {

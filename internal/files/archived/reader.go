@@ -26,6 +26,7 @@ const (
 type cursor struct {
 	first, next int64 // queue offsets of its last run
 	physical    int64 // where the object of that run begins
+	writer      ID    // of the root with that object
 	ahead       int64 // the queue offset up to which blocks were requested
 	near        int64 // the queue offset up to which the readers of other queues may request its blocks
 	bytes       int64 // that it has read in sequence
@@ -70,8 +71,10 @@ func (c *cursors) forgetIdle() {
 // continues its last run.
 func (c *Client) Read(ctx context.Context, r *Root, reader remote.Name, offset int64) (Run, error) {
 	name, at := Name{Topic: reader.Topic, ID: reader.QueueID}, c.cursors.get(reader)
-	if offset < at.first || offset > max(at.next, at.ahead) {
-		at = cursor{}
+	// After a fail-over with a loss, the root of another writer can have the same queue offsets earlier in the log. A
+	// search from the old place would skip them.
+	if offset < at.first || offset > max(at.next, at.ahead) || at.writer != r.Writer {
+		at = cursor{writer: r.Writer}
 	}
 	run, err := c.find(ctx, r, name, Target{Offset: offset, Physical: at.physical}, true)
 	if err != nil || run.Records == nil {
