@@ -102,6 +102,7 @@ func drillReturningGroup(r *run, master, m *machine) {
 	_, err := master.serving.Store().Append(r.ctx, filler)
 	r.must(err)
 	r.awaitCopies()
+	time.Sleep(time.Second) // records that were just written count as resident
 	isKept := m.interruptCache()
 	r.repair()
 	for _, p := range r.running() {
