@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -129,6 +130,7 @@ func (j job) perform(ctx context.Context) (phases []phase, err error) {
 
 	s := site{j.Programs, home, filepath.Join(v.dir, "data"), netip.MustParseAddrPort("127.0.0.1:10911")}
 	t := trial{plan: fullPlan, driver: d, site: s, disk: v, env: []string{group.Env()}}
+	t.plan.fillRate = cmp.Or(d.fillRate, t.plan.fillRate)
 	t.writeback = j.Writeback && !d.syncs
 	return t.run(ctx, j.Rows)
 }
