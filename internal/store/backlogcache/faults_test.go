@@ -12,6 +12,8 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/files/readahead"
+	"github.com/warmlog/warmlog/internal/store/backlogcache"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -152,9 +154,20 @@ func TestReadersOfAClosedStoreKeepItsCache(t *testing.T) {
 	f.expectShare("billing", 0, most, 1)
 }
 
+// Open reads records of the log before the cache has the parts of the store.
+func TestReadDuringRecoveryFindsNothing(t *testing.T) {
+	f := newLagging(t, warmlog.Options{})
+	must(t, f.store.Close())
+	cache := backlogcache.Open(layout.Store(f.dir), 0, slog.New(slog.DiscardHandler))
+	first := []readahead.Span{{From: 0, To: body}}
+	if _, n := cache.Read(t.Context(), readahead.Name{Topic: topic(0)}, first, 1); n > 0 || cache.Bytes() == 0 {
+		t.Errorf("%d records came from a cache of %d bytes", n, cache.Bytes())
+	}
+}
+
 func TestBackupLeavesTheCacheOut(t *testing.T) {
 	f, backup := newLagging(t, warmlog.Options{}), filepath.Join(t.TempDir(), "backup")
-	// The store that recovers the backup would delete a copied cache, but not a directory that it cannot read.
+	// The recovery of the backup would delete a copied cache unnoticed. This link makes the copying itself fail.
 	must(t, os.Symlink(filepath.Dir(backup), filepath.Join(layout.Store(f.dir).BacklogCache(), "trap")))
 	must(t, f.store.Snapshot(t.Context(), backup))
 	if files := filesOf(t, backup); len(files) > 0 {
