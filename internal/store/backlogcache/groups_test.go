@@ -70,7 +70,7 @@ func (c *cluster) close() {
 
 func (c *cluster) put(from, to int64) {
 	for offset := from; offset < to; offset++ {
-		_, err := c.nodes[0].AppendAll(c.Context(), round(offset))
+		_, err := c.nodes[0].Put(c.Context(), warmlog.PutOptions{}, round(offset)...)
 		must(c, err)
 	}
 	_, end := c.nodes[0].Store().Bounds()

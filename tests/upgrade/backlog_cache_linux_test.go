@@ -2,11 +2,13 @@ package upgrade_test
 
 import (
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
@@ -14,7 +16,8 @@ import (
 func TestBacklogCacheIsDroppedAfterTheLastReleaseHasWritten(t *testing.T) {
 	t.Parallel()
 	const horizon, messages = 64 << 10, 3000
-	tool, dir := lastRelease.tool(t), t.TempDir()
+	// The cache needs plenty of space, whatever the machine has.
+	tool, dir := lastRelease.tool(t), filepath.Join(disktest.New(t, 64), "store")
 	var o warmlog.Options
 	o.Memory.Bytes, parts.SetupOf(&o).MinHorizon = horizon, horizon
 	o.Retention.Readers = storetest.StuckAt("orders", 0, map[string]int64{"billing": 0})
