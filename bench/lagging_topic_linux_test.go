@@ -171,7 +171,8 @@ func (l *lagging) measureDrain(nodes []*node.Node, dir string, messages int64) b
 }
 
 func drainByConsume(ctx context.Context, n *node.Node, use func([]message.View)) error {
-	return n.Consume(ctx, node.ConsumeOptions{Topic: laggingTopic, Group: laggingGroup}, func(all []message.View) error {
+	o := node.ConsumeOptions{Topic: laggingTopic, Group: laggingGroup}
+	return n.Consume(ctx, o, func(all []message.View) error {
 		use(all)
 		return nil
 	})

@@ -134,7 +134,8 @@ func (c *Cache) Stats() Stats {
 		return Stats{}
 	}
 	return Stats{
-		Bytes: c.size.Load(), HitBytes: c.hitBytes.Load(), WrittenBytes: c.writtenBytes.Load(), Memory: c.blocks.memory(),
+		Bytes: c.size.Load(), HitBytes: c.hitBytes.Load(), WrittenBytes: c.writtenBytes.Load(),
+		Memory: c.blocks.memory(),
 	}
 }
 

@@ -50,7 +50,7 @@ type writer struct {
 
 // write writes a run for a job, and adds it to the list. It leaves out the records that are not resident or not intact.
 func (c *Cache) write(ctx context.Context, r *run, j *job, horizon int64) (err error) {
-	// The run is pending before any byte of the log is read, so a change of the log either withdraws it or came earlier.
+	// The run is pending before any byte of the log is read, so a change of the log withdraws it, or came earlier.
 	c.mu.Lock()
 	if c.next < r.To { // the log was truncated since the plan
 		c.mu.Unlock()

@@ -35,8 +35,8 @@ type Position struct {
 // errPaused is the error of Positions before Resume.
 var errPaused = errors.New("retention is paused")
 
-// Positions returns the positions of all known groups, except in the topics of accepted work. It waits for a run that is
-// under way, so that Limits.Readers is never called concurrently. took is the time without that wait.
+// Positions returns the positions of all known groups, except in the topics of accepted work. It waits for a run that
+// is under way, so that Limits.Readers is never called concurrently. took is the time without that wait.
 func (m *Manager) Positions(ctx context.Context) (_ []Position, took time.Duration, _ error) {
 	if m.paused.Load() { // the user may still be loading what Limits.Readers returns
 		return nil, 0, errPaused
