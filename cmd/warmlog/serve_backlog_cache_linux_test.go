@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
+	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/tempdir"
@@ -50,7 +51,7 @@ func TestMistypedLimitOfTheBacklogCacheIsRefused(t *testing.T) {
 func TestBacklogCacheOfABroker(t *testing.T) {
 	long.Slow(t)
 	t.Parallel()
-	dir := tempdir.OnDisk(t)
+	dir := filepath.Join(disktest.New(t, 256), "store") // the cache needs plenty of space, whatever the machine has
 	path := writeConfig(t, onFreePorts+"threshold=1m\nsegment-size=16m\nstorePathRootDir="+dir)
 	p, at := serveFile(t, path, "--backlog-cache-bytes=1g")
 	wantSettings(t, at, "backlog-cache-bytes=1073741824")
