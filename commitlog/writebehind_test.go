@@ -37,7 +37,9 @@ func appendUpTo(t *testing.T, a *Appender, end int64) {
 		appendBody(t, a, 8000)
 		time.Sleep(pollInterval)
 	}
-	time.Sleep(pollInterval)
+	// The preallocator can see the end of an append before its write, and then leaves that step to the next append.
+	appendBody(t, a, 100)
+	time.Sleep(2 * pollInterval)
 	synctest.Wait()
 }
 
