@@ -15,8 +15,8 @@ import (
 	"github.com/warmlog/warmlog/node"
 )
 
-// coldOffset is a message that Open does not make resident, as it does the first ones.
-const coldOffset = 50
+// coldOffset is a message in the middle of the cache's second file. Open makes only the first messages resident.
+const coldOffset = 70
 
 // openWithBacklogCache returns a node whose group "late" has not read the topic "orders", a tenth of the log. The
 // backlog cache has the first of those messages, and the log is not resident.
@@ -58,8 +58,14 @@ func openWithBacklogCache(t *testing.T) *member {
 func TestBacklogCacheIsInMetricsAndStatus(t *testing.T) {
 	t.Parallel()
 	m := openWithBacklogCache(t)
+	opened := m.Store().Stats().Cold.CacheBytes
 	m.consume("late", coldOffset)
+	// The group has passed the first file. The loop would otherwise delete it between two of the following requests.
+	parts.Of(m.Store()).BacklogCache.Step(t.Context())
 	cold := m.Store().Stats().Cold
+	if cold.CacheBytes >= opened {
+		t.Errorf("the cache has %d bytes after the commit, and had %d before it", cold.CacheBytes, opened)
+	}
 	if cold.CacheHitBytes == 0 || cold.CacheHitBytes >= cold.CacheBytes {
 		t.Fatalf("one pull has got %d of the %d bytes in the cache", cold.CacheHitBytes, cold.CacheBytes)
 	}
