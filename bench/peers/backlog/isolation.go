@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"runtime/debug"
 	"syscall"
 
 	"github.com/warmlog/warmlog/internal/testing/memgroup"
@@ -90,8 +90,14 @@ func runIsolated(ctx context.Context, j job) (phases []phase, err error) {
 	return phases, json.Unmarshal(output, &phases)
 }
 
+// clientHeap is the size in bytes at which the clients collect garbage. Their live heap is so small that Go would by
+// default collect up to 100 times a second while a backlog arrives, and the times of sends would show those pauses.
+const clientHeap = 512 << 20
+
 // serveJob is the other side of [runIsolated].
 func serveJob() error {
+	debug.SetGCPercent(-1)
+	debug.SetMemoryLimit(clientHeap)
 	ctx, stop := interruptible()
 	defer stop()
 	var j job
@@ -130,7 +136,6 @@ func (j job) perform(ctx context.Context) (phases []phase, err error) {
 
 	s := site{j.Programs, home, filepath.Join(v.dir, "data"), netip.MustParseAddrPort("127.0.0.1:10911")}
 	t := trial{plan: fullPlan, driver: d, site: s, disk: v, env: []string{group.Env()}}
-	t.plan.fillRate = cmp.Or(d.fillRate, t.plan.fillRate)
 	t.writeback = j.Writeback && !d.syncs
 	return t.run(ctx, j.Rows)
 }

@@ -51,8 +51,6 @@ type driver struct {
 	memory int64
 	// syncs is set if the broker writes its log to the disk within a second, without the kernel's writeback.
 	syncs bool
-	// fillRate replaces that of the plan unless it is 0. Only warmlog needs the disk for more than the fill meanwhile.
-	fillRate int
 	// command writes the settings of a broker, and returns the command line that starts it.
 	command func(context.Context, site) ([]string, error)
 	dial    func(ctx context.Context, address string) (client, error)
@@ -60,7 +58,7 @@ type driver struct {
 
 func (s system) driver() driver {
 	return map[system]driver{
-		warmlog:   {memory: 512 << 20, syncs: true, fillRate: 60e6, command: warmlogCommand, dial: dialRemoting},
+		warmlog:   {memory: 512 << 20, syncs: true, command: warmlogCommand, dial: dialRemoting},
 		kafka:     {memory: 1700 << 20, command: kafkaCommand, dial: dialKafka},
 		jetStream: {memory: 1500 << 20, command: jetStreamCommand, dial: dialJetStream},
 		rocketMQ:  {memory: 1700 << 20, syncs: true, command: rocketMQCommand, dial: dialRemoting},

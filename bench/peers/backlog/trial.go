@@ -25,7 +25,7 @@ type plan struct {
 var fullPlan = plan{
 	backlog:  400e6, // takes the volume more than 3 s
 	margin:   800e6,
-	fillRate: 100e6, // leaves the volume room for headers and indexes
+	fillRate: 60e6, // about half of the volume
 	rate:     2000,
 	settle:   5 * time.Second,
 	lead:     3 * time.Second,
