@@ -316,6 +316,7 @@ func (s *Store) openRetention() error {
 		Timeline: s.timeline, Records: s.bulkRecords(), Trimmer: retentionHost{s},
 		Progress: s.groups, NodeGroups: parts.SetupOf(o).NodeGroups, KeyWindow: o.Deduplication.Window,
 		Paused: o.PauseRetention, NewSegmentSize: s.newSegmentSize(), Closing: s.run.Done(),
+		AllNodeGroups:  parts.SetupOf(o).AllNodeGroups,
 		Deleted:        s.backlog.Forget,
 		HasCrashed:     s.recovered.Plan.Unclean,
 		Inherited:      s.state.Last().Inherited,

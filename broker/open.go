@@ -233,6 +233,7 @@ func (b *Broker) nodeOptions() lifecycle.Options {
 	if own := o.Store.Retention.Readers; own == nil {
 		options.Store.Retention.Readers = readers
 	} else { // the groups of the broker limit what Retention.TrimConsumed removes for these, and cause no trim
+		setup.AllNodeGroups = readers
 		setup.NodeGroups = func(topic string, queue int32) iter.Seq2[string, int64] {
 			if !b.offsets.IsTrimmed(topic) || !hasReader(own(topic, queue)) {
 				return nil

@@ -22,8 +22,8 @@ type Setup struct {
 	Groups Groups
 	// Catalog is nil unless the store belongs to a node of package node.
 	Catalog Catalog
-	// NodeGroups is retention.Options.NodeGroups.
-	NodeGroups readers.Func
+	// NodeGroups and AllNodeGroups are those of retention.Options.
+	NodeGroups, AllNodeGroups readers.Func
 }
 
 // SetupAccess is embedded in the options of a store. It adds no exported name to them.

@@ -44,7 +44,7 @@ func (m *Manager) Positions(ctx context.Context) (_ []Position, took time.Durati
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	began, ledger := time.Now(), m.options.Work
-	r := &run{Manager: m, applied: m.limits.Load(), needsGroups: true}
+	r := &run{Manager: m, applied: m.limits.Load(), needsGroups: true, allNodeGroups: m.options.AllNodeGroups}
 	listed, _, err := r.listReaders(ctx, func(topic string) bool { return ledger == nil || !ledger.IsHeld(topic) })
 	all := make([]Position, len(listed))
 	for i, one := range listed {
@@ -90,14 +90,17 @@ func (r *run) listReaders(ctx context.Context, selects func(topic string) bool) 
 
 // askReaders returns the groups of some queues from all sources. It calls the user.
 func (r *run) askReaders(queues []consumequeue.Named, workQueues []work.Position) (readers.List, error) {
-	list, named := readers.List{}, r.Limits().Readers
+	list, named, ofNode := readers.List{}, r.Limits().Readers, r.options.NodeGroups
+	if r.allNodeGroups != nil {
+		ofNode = r.allNodeGroups
+	}
 	for _, p := range workQueues {
 		list.Add(readers.Journal, p)
 	}
 	err := r.callUser(func() {
 		for _, q := range queues {
 			list.Ask(readers.Named, named, q.Topic, q.ID)
-			list.Ask(readers.Node, r.options.NodeGroups, q.Topic, q.ID)
+			list.Ask(readers.Node, ofNode, q.Topic, q.ID)
 		}
 	})
 	if err != nil { // after Close, the function above may still add to the list

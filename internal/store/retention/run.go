@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/age"
 	"github.com/warmlog/warmlog/internal/store/health"
+	"github.com/warmlog/warmlog/internal/store/readers"
 	"github.com/warmlog/warmlog/internal/store/segments"
 	"github.com/warmlog/warmlog/internal/store/work"
 )
@@ -42,6 +43,8 @@ type run struct {
 	replayed *[]work.Position
 	// needsGroups is set once a decision of the run depends on these positions.
 	needsGroups bool
+	// allNodeGroups is Options.AllNodeGroups in a run that only lists the groups, and otherwise nil.
+	allNodeGroups readers.Func
 	// hasWorkQueues is set if the last list of readers had a group of the journal.
 	hasWorkQueues bool
 	// lacksRoom is set if a message has found no space since the last run, or any record in a slave.
