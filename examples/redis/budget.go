@@ -43,6 +43,7 @@ type budget struct {
 	overdraw *client // may exceed bufferShare. Otherwise all clients could wait, each with half of its memory.
 
 	borrowed atomic.Int64 // the part of buffers that is mostly not allocated
+	spared   atomic.Int64 // consumers that have asked since the last one found room: see admitConsumer
 
 	keptMu   sync.Mutex
 	kept     int64 // the last measurement, and the estimates since then
@@ -123,6 +124,19 @@ func (b *budget) admit(bytes, share int64) bool {
 		b.kept = b.measured + bytes
 	}
 	return hasRoom()
+}
+
+// spareConsumers is the number of consumers that are admitted although there is no room.
+const spareConsumers = 128
+
+// admitConsumer reports whether a group may get a further consumer. A measurement can include some megabytes that the
+// store needs only for a moment. That must not keep out the consumer which comes to free the memory.
+func (b *budget) admitConsumer() bool {
+	if b.admit(nameCost, connectShare) {
+		b.spared.Store(0)
+		return true
+	}
+	return b.spared.Add(1) <= spareConsumers
 }
 
 // measure returns the bytes in use, without the buffers.

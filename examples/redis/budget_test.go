@@ -37,6 +37,16 @@ func TestClientsThatEachNeedMoreThanTheBudgetTakeTurns(t *testing.T) {
 	}
 }
 
+func TestFewConsumersAreAdmittedWithoutRoom(t *testing.T) {
+	t.Parallel()
+	b := newBudget(1 << 10) // any heap exceeds it
+	for i := range 2 * spareConsumers {
+		if got := b.admitConsumer(); got != (i < spareConsumers) {
+			t.Fatalf("consumer %d is admitted: %v", i, got)
+		}
+	}
+}
+
 func TestStalledClientsLoseTheirMemory(t *testing.T) {
 	t.Parallel()
 	address := newProcess(t, "-memory", "64").start().address

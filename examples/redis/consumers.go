@@ -29,7 +29,7 @@ func (s subscription) consumers() (seen map[string]time.Time, pending map[string
 func (s subscription) meet(consumer string) {
 	s.update(func(g *groupState) {
 		if g.consumers[consumer].IsZero() {
-			require(s.c.budget.admit(nameCost, connectShare), outOfMemory)
+			require(s.c.budget.admitConsumer(), outOfMemory)
 		}
 		g.consumers[consumer] = s.c.store.Now()
 	})
