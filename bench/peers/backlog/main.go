@@ -1,5 +1,5 @@
 // Backlog compares warmlog, Kafka, JetStream and RocketMQ when a stopped group returns. It measures how fast the group
-// reads its backlog from a cloud volume, and how long sends take meanwhile. ../README.md explains the method.
+// reads its backlog from a cloud volume, and how long sends take at that time. ../README.md has the method.
 //
 // Each run has a process, a network namespace, a volume and a memory limit of its own, and removes them when it ends.
 // The results of all systems are stored in the checkout, so that one system can be measured again without the others.

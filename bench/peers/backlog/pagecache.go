@@ -52,7 +52,7 @@ func evictFiles(dir string) error {
 	return eachFile(dir, func(path string, _ int64) error { return withFile(path, pagecache.Evict) })
 }
 
-// eachFile visits the regular files below a directory. It skips those that the broker removes meanwhile.
+// eachFile visits the regular files below a directory. It skips those that the broker has just removed.
 func eachFile(dir string, visit func(path string, size int64) error) error {
 	return filepath.Walk(dir, func(path string, info fs.FileInfo, err error) error {
 		if err == nil && info.Mode().IsRegular() {

@@ -88,7 +88,7 @@ func (v *volume) configure() error {
 func (v *volume) readAheadFile() string { return v.device + "/queue/read_ahead_kb" }
 
 // setReadAhead gives the volume the default read-ahead of Linux. A loop device can have twenty times as much. A broker
-// that reads 20 files then queues 50 MB at the disk, and each other request waits 400 ms behind them.
+// that reads 20 files then queues 50 MB at the disk, and each other request waits 400 ms for them.
 func (v *volume) setReadAhead() (err error) {
 	if v.formerReadAhead, err = os.ReadFile(v.readAheadFile()); err != nil {
 		return err

@@ -163,8 +163,8 @@ func (c *Cache) readPart(ctx context.Context, r *run, p part) *readahead.Buffer 
 	return nil
 }
 
-// readFile fills b from a file, in the turns of the scheduler and past the page cache. The file is open only meanwhile,
-// so its deletion frees its space at once.
+// readFile fills b from a file, in the turns of the scheduler and past the page cache. The file is open only during the
+// call, so its deletion frees its space at once.
 func (c *Cache) readFile(ctx context.Context, path string, b []byte, at int64) error {
 	f, err := os.Open(path)
 	if err != nil {
