@@ -14,7 +14,7 @@ const (
 	heapShare    = 68 // the soft limit of Go's runtime, which includes the other parts and garbage
 	bufferShare  = 10 // commands and replies in progress
 	dataShare    = 42 // above it, clients can add no streams, groups or pending entries
-	connectShare = 46 // above it, no consumers and further connections either, which come to free memory
+	connectShare = 46 // above it, only few consumers and connections, although they come to free memory
 	// unwrittenShare limits the log since the last checkpoint. The entries in memory have at most a fifth of that size.
 	unwrittenShare = 12
 )
