@@ -10,6 +10,8 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
+	"github.com/warmlog/warmlog/internal/files/remote"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/view"
 	"github.com/warmlog/warmlog/message"
 )
@@ -67,7 +69,8 @@ func (s *Store) answer(
 	if s.closed.Load() {
 		return nil, ErrClosed
 	}
-	if s.groups != nil && req.Group != "" && !generation.IsOwnRead(req) {
+	isUsersRead := s.groups != nil && req.Group != "" && !generation.IsOwnRead(req)
+	if isUsersRead {
 		s.groups.Reading(req.Topic, req.Group, req.QueueID, req.Offset)
 	}
 	read, err := s.get(ctx, req, b)
@@ -87,7 +90,17 @@ func (s *Store) answer(
 	for o := s.observers.Load(); o != nil; o = o.next {
 		o.Pulled(b)
 	}
+	if isUsersRead {
+		s.noteRead(req, b)
+	}
 	return read, nil
+}
+
+// noteRead tells the node of a group that reads here, although no pull of the node has sent it.
+func (s *Store) noteRead(req *getmessage.Request, b *getmessage.Batch) {
+	if note := parts.Of(s).NoteRead; note != nil {
+		note(remote.Name{Group: req.Group, Topic: req.Topic, QueueID: req.QueueID}, b)
+	}
 }
 
 // retryAtEnd repeats a pull that has found nothing, if the queue has another end after dispatch. An append does not

@@ -2,10 +2,8 @@ package warmlog
 
 import (
 	"context"
-	"sync/atomic"
 	"time"
 
-	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 )
 
@@ -299,49 +297,4 @@ func (s *Store) Stats() Stats {
 		st.Min = min(s.log.Min(), end)
 	}
 	return st
-}
-
-// Observer counts the work of a store, as package metrics does. Its methods are called concurrently and with locks held:
-// they must not block, or call the store.
-type Observer interface {
-	Dispatched(messages int)                // new messages have reached their queues
-	Pulled(*getmessage.Batch)               // Get has succeeded; the batch is valid during the call
-	ColdRead(bytes int, took time.Duration) // a pull or its read-ahead has read the log by system call
-	Synced(took time.Duration)              // a segment was synced
-}
-
-// Observe adds an observer for as long as the store is open. A store without one counts nothing.
-func (s *Store) Observe(o Observer) {
-	for o != nil {
-		if next := s.observers.Load(); s.observers.CompareAndSwap(next, &observer{o, next}) {
-			s.dispatch.SetObserver(s.observers.dispatched)
-			return
-		}
-	}
-}
-
-// observers is a linked list that is read without a lock.
-type observers struct{ atomic.Pointer[observer] }
-
-type observer struct {
-	Observer
-	next *observer
-}
-
-func (list *observers) dispatched(messages int) {
-	for o := list.Load(); o != nil; o = o.next {
-		o.Dispatched(messages)
-	}
-}
-
-func (list *observers) coldRead(bytes int, took time.Duration) {
-	for o := list.Load(); o != nil; o = o.next {
-		o.ColdRead(bytes, took)
-	}
-}
-
-func (list *observers) synced(took time.Duration) {
-	for o := list.Load(); o != nil; o = o.next {
-		o.Synced(took)
-	}
 }

@@ -155,3 +155,21 @@ func TestPageFollowsChangedSettings(t *testing.T) {
 		t.Errorf("%+v, and after the change %+v", before, after)
 	}
 }
+
+func TestPageListsTheTopicsAndPopsOfClients(t *testing.T) {
+	b := open(t, broker.Options{})
+	c, h := connect(t, b), metrics.Handler(b.Store(), b)
+	c.sendNumbers(0, 3)
+	c.succeeds(c.setRetries("G", 16))
+	c.consumer("G", "Orders") // creates its retry topic
+	c.pop("0", "maxMsgNums", 1)
+	text := served(h, "/status.json")
+	for _, want := range []string{
+		`"Topics":\{"Rows":\[\{"Name":"Orders","Queues":\d+,"Messages":3,"Bytes":\d+\}\],"All":1,`,
+		`"Jobs":\{"Rows":\[\{"Group":"G","Topics":\["Orders"\],"Waiting":2,"Running":1,"Dead":0,`,
+	} {
+		if !regexp.MustCompile(want).MatchString(text) {
+			t.Errorf("no %s in %s", want, text)
+		}
+	}
+}

@@ -1,21 +1,32 @@
 package broker
 
 import (
+	"context"
+
 	"github.com/warmlog/warmlog/broker/internal/protocol"
+	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/internal/node/router"
+	"github.com/warmlog/warmlog/internal/node/workgroups"
 	"github.com/warmlog/warmlog/progress"
 )
 
 // newView returns what the status page sees of the broker.
 func (b *Broker) newView() view {
-	return router.NewAccess(router.View{Router: b.router, Replication: b.replication, Broker: &router.BrokerView{
-		Cluster:     b.o.Cluster,
-		Name:        b.o.Name,
-		HasConsumer: func(group string) bool { return len(b.consumers.MemberIDs(group)) > 0 },
-		Broadcasts:  b.broadcasts,
-		Draining:    b.Draining,
-		Faults:      b.Faults,
-	}})
+	return router.NewAccess(router.View{
+		Router:      b.router,
+		Replication: b.replication,
+		Topics:      func(context.Context) (*catalog.Topics, error) { return b.tables.Catalog(), nil },
+		Workers:     new(workgroups.Lister),
+		Broker: &router.BrokerView{
+			Cluster:       b.o.Cluster,
+			Name:          b.o.Name,
+			HasConsumer:   func(group string) bool { return len(b.consumers.MemberIDs(group)) > 0 },
+			Broadcasts:    b.broadcasts,
+			Draining:      b.Draining,
+			IsSystemTopic: b.isSystemTopic,
+			Faults:        b.Faults,
+		},
+	})
 }
 
 // maxBroadcastQueues limits the work of an update of the page, because clients choose their subscriptions.

@@ -142,7 +142,7 @@ func Open(s *schedule.Scheduler, name string, o Options) (*Group, error) {
 		return nil, fmt.Errorf("open group %s: AckWait %v, MaxPending %d and Backoff %v must not be negative", name, o.AckWait, o.MaxPending, o.Backoff)
 	}
 	o.AckWait, o.MaxPending = cmp.Or(o.AckWait, 30*time.Second), cmp.Or(o.MaxPending, 1<<16)
-	o.DeadLetterTopic = cmp.Or(o.DeadLetterTopic, "%DLQ%"+name)
+	o.DeadLetterTopic = cmp.Or(o.DeadLetterTopic, work.DefaultDeadLetterTopic(name))
 	o.Topics, o.Backoff = slices.Compact(slices.Sorted(slices.Values(o.Topics))), slices.Clone(o.Backoff)
 	for _, topic := range append([]string{o.DeadLetterTopic}, o.Topics...) {
 		if err := validQueue(topic, 0); err != nil {
@@ -151,6 +151,7 @@ func Open(s *schedule.Scheduler, name string, o Options) (*Group, error) {
 	}
 	p := parts.Of(s.Store())
 	p.Work.Subscribe(name, o.Topics)
+	p.Work.SetDeadLetterTopic(name, o.DeadLetterTopic)
 	g := &Group{shared: &shared{name: name, o: o, store: s.Store(), journal: s.Journal(), fence: p.Retention.Fence()}}
 	g.front = p.Work.NewFront(g.untaken)
 	for _, topic := range o.Topics {

@@ -95,7 +95,8 @@ var descs = func() map[string]*prometheus.Desc {
 	add("unlinked_bytes", "Bytes of deleted segments that readers hold.")
 	add("disk_used_bytes", "Used bytes of the log's file system.")
 	add("disk_size_bytes", "Size of the log's file system.")
-	add("stored_messages_total", "Appended or replicated messages that have reached their queues.")
+	add("stored_messages_total", "Appended or replicated messages that have reached their queues, "+
+		"without the store's own records, such as acknowledgements.")
 	add("pulls_total", "Pulls that were answered from the page cache (resident), by system call (cold) or without messages (empty).", "residency")
 	add("pulled_messages_total", "Pulled messages.", "residency")
 	add("pulled_bytes_total", "Bytes of pulled messages.", "residency")

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/node/router"
+	"github.com/warmlog/warmlog/internal/node/workgroups"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/progress"
 )
@@ -27,7 +28,7 @@ type consumer struct {
 	Group, Topic string
 	Messages     int64
 	// Routes are the nodes that it reads from, first that of the queue with the largest lag. They are absent for the
-	// groups of a Lagger that is no node or broker.
+	// groups of a Lagger that is no node, broker or work queue.
 	Routes   []route  `json:",omitempty"`
 	CatchUp  *catchUp `json:",omitempty"`
 	Diff     int64    // bytes from Position to the end of the log; -1: unknown
@@ -55,7 +56,7 @@ type route struct {
 // readers counts the pairs of group and topic by the role of the node in their first route.
 type readers struct{ Master, Slave, None int }
 
-// selection is the part of the consumers that a request asks for.
+// selection is the part of the consumers, topics and work queues that a request asks for.
 type selection struct {
 	filter string // in lower case; a part of the group, topic, node, role or reason
 	rows   int
@@ -69,16 +70,20 @@ func selectionOf(query url.Values) selection {
 	return s
 }
 
+// has reports whether a name passes the filter.
+func (s selection) has(name string) bool {
+	return s.filter == "" || strings.Contains(strings.ToLower(name), s.filter)
+}
+
 func (s selection) includes(l progress.TopicLag, routes []route) bool {
-	has := func(text string) bool { return strings.Contains(strings.ToLower(text), s.filter) }
-	return s.filter == "" || has(l.Group) || has(l.Topic) || slices.ContainsFunc(routes, func(r route) bool {
-		return has(r.Node) || string(r.Role) == s.filter || r.Reason == s.filter
+	return s.has(l.Group) || s.has(l.Topic) || slices.ContainsFunc(routes, func(r route) bool {
+		return s.has(r.Node) || string(r.Role) == s.filter || r.Reason == s.filter
 	})
 }
 
 // addConsumers adds the selected consumers with the largest lags to a status, and the sum of the other selected ones.
 // The caller holds h.busy.
-func (h *handler) addConsumers(ctx context.Context, s *status, wanted selection) {
+func (h *handler) addConsumers(ctx context.Context, s *status, workers []workgroups.Progress, wanted selection) {
 	ofNode, others, err := h.queueLags(ctx)
 	if err != nil {
 		s.LagIncomplete = true
@@ -94,15 +99,23 @@ func (h *handler) addConsumers(ctx context.Context, s *status, wanted selection)
 	for _, l := range others {
 		unrouted[groupTopic{l.Group, l.Topic}] = true
 	}
+	working := map[groupTopic]bool{}
+	for _, p := range workers {
+		working[groupTopic{p.Lag.Group, p.Lag.Topic}] = true
+	}
 	rest := progress.TopicLag{Group: progress.Others, Topic: progress.Others}
 	for _, l := range progress.ByTopic(append(ofNode, others...), math.MaxInt) {
 		if l.Messages == 0 && strings.HasPrefix(l.Topic, retryPrefix) {
 			continue
 		}
 		var its []route
-		first := l.Queues[0]
-		if routes != nil && (!unrouted[groupTopic{first.Group, first.Topic}] || isFetched(routes, first)) {
+		switch pair := (groupTopic{l.Queues[0].Group, l.Queues[0].Topic}); {
+		case unrouted[pair] && working[pair]:
+			its = []route{h.routeOfWorkers(routes, l)}
+		case routes != nil && !unrouted[pair]:
 			its = h.routesOf(routes, l.Queues)
+		}
+		if routes != nil && its != nil {
 			s.Readers.add(its[0].Role)
 		}
 		s.Lag += l.Messages
@@ -135,9 +148,16 @@ func (h *handler) addConsumers(ctx context.Context, s *status, wanted selection)
 	}
 }
 
-// isFetched reports whether the master fetches the backlog of a queue. That is the only route of a work queue.
-func isFetched(routes *router.Routes, q progress.Lag) bool {
-	return routes.Of(q.Group, q.Topic, q.QueueID).Reason == router.Fetched
+// routeOfWorkers returns the route of a work queue. routes is nil without a node or broker. The lag is then that of a
+// group.Group, which has none at a slave.
+func (h *handler) routeOfWorkers(routes *router.Routes, l progress.TopicLag) route {
+	r := router.Route{Node: string(master), Reason: router.Works}
+	if first := l.Queues[0]; routes != nil {
+		r = routes.OfWorkers(first.Group, first.Topic, first.QueueID)
+	}
+	described := h.describe(r, l.Group)
+	described.Queues = len(l.Queues)
+	return described
 }
 
 func (h *handler) addBroadcasts(s *status, routes *router.Routes, wanted selection) {
@@ -213,12 +233,12 @@ func (h *handler) routesOf(routes *router.Routes, queues []progress.Lag) []route
 // describe returns the route of a group in words.
 func (h *handler) describe(r router.Route, group string) route {
 	d := route{Node: r.Node, Reason: r.Reason.String(), Why: r.Reason.Text(), DecidedBy: causeOf(r.Reason)}
-	switch broker := h.view.Broker; {
+	switch {
 	case r.Slave:
 		d.Role = slave
 	case r.Node != "":
 		d.Role = master
-	case r.Reason == router.NoPulls && broker != nil && !broker.HasConsumer(group):
+	case r.Reason == router.NoPulls && h.view.Broker != nil && !h.view.Broker.HasConsumer(group):
 		d.Reason, d.Why = "no-consumer", "no consumer is connected"
 	}
 	if r.Unconfirmed {

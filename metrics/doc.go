@@ -11,8 +11,10 @@
 // The package starts no goroutine. Each collector or handler adds three atomic additions to a pull until the store is
 // closed, so create it once. Appends are not changed: messages are counted in batches when they reach their queues.
 //
-// A scrape visits each queue and each lag in memory. It reports the 1,000 largest lags by group and topic, and the sum of
-// the rest with the label value "(others)". An update of the page also reads a record for each row and each slave
+// A scrape visits each queue and each lag in memory. It reports the 1,000 largest lags by group and topic, and the sum
+// of the rest with the label value "(others)". An update of the page also reads a record for each row and each slave
 // that lags, and asks the kernel about 512 parts of the log, whatever its size. It leaves no pages of the log in the
-// page cache. The time to catch up is estimated from the updates, so it is unknown in the first ones.
+// page cache. For the table of topics it visits each queue, and reads up to 40 KiB of queue entries for each row. At a
+// slave it also reads the state of work queues from the log. The time to catch up is estimated from the updates, so it
+// is unknown in the first ones.
 package metrics

@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/positions"
+	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/files/topicwatch"
 	"github.com/warmlog/warmlog/internal/files/turns"
 	"github.com/warmlog/warmlog/internal/node/offsets"
@@ -217,7 +218,11 @@ func (l *consumeLoop) read(ctx context.Context, p offsets.Position, offset int64
 	generation.SetWatched(&request)
 	generation.SetFetchMode(&request, generation.Impatient)
 	generation.Forget(&l.batch) // the cursor has the generation
-	return l.node.store.Get(ctx, &request, &l.batch)
+	if err := l.node.store.Get(ctx, &request, &l.batch); err != nil {
+		return err
+	}
+	l.node.router.NoteRead(remote.Name{Group: p.Group, Topic: p.Topic, QueueID: p.Queue}, &l.batch)
+	return nil
 }
 
 // deliver passes the gap and the records of the batch to the caller, and reports whether there was either.

@@ -52,7 +52,9 @@ func Open(ctx context.Context, dir string, o Options) (*Node, error) {
 	n.router = l.Router()
 	n.catalog = l.Catalog()
 	n.self = memberOf(n.router.Self())
-	n.view = router.NewAccess(router.View{Router: n.router, Replication: n.replication})
+	n.view = router.NewAccess(router.View{
+		Router: n.router, Replication: n.replication, Topics: n.catalog.Table, Workers: &n.workers,
+	})
 	parts.Of(n.store).SetSlaveRefusal(n.refuseAsSlave)
 	n.offsets.CountReads()
 	return n, nil

@@ -7,6 +7,7 @@ import (
 	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/files/remote"
+	"github.com/warmlog/warmlog/internal/node/voting"
 	"github.com/warmlog/warmlog/internal/store/sources"
 )
 
@@ -37,3 +38,11 @@ func (p privateNode) BeginStop(ctx context.Context) (waited time.Duration) { ret
 func (p privateNode) BeginClose() (waited time.Duration) { return p.n.beginClose() }
 
 func (p privateNode) WarnOfLoopback(addresses ...string) { p.n.warnOfLoopback(addresses...) }
+
+// Voters returns nil unless the lease has voters.
+func (p privateNode) Voters() []voting.Voter {
+	if lease, ok := p.n.o.Lease.(voting.Viewer); ok {
+		return voting.Of(lease).Voters()
+	}
+	return nil
+}

@@ -69,6 +69,20 @@ func (q inquiry) Attach(node string) {
 
 func (q inquiry) Addresses() []string { return q.l.o.Voters }
 
+func (q inquiry) Voters() (all []voting.Voter) {
+	seen := q.l.book.look()
+	for _, v := range seen.voters() {
+		one := voting.Voter{Address: v.Address, Votes: v.Votes, Leads: v.Leads, Answers: v.Answers}
+		for _, s := range seen { // a silent voter keeps its last card
+			if s.card != nil && string(s.card.ID) == v.ID {
+				one.Node = s.card.Node
+			}
+		}
+		all = append(all, one)
+	}
+	return all
+}
+
 func (q inquiry) HaveOtherNodes(removed []string) bool {
 	var own voterID
 	if v := q.l.voter; v != nil {

@@ -39,6 +39,9 @@ func (c *Catalog) Topic(ctx context.Context, name string) (t Topic, exists bool,
 	return c.describe(ctx, name, entry)
 }
 
+// Table applies the new records, and returns the table. After an error it may be outdated.
+func (c *Catalog) Table(ctx context.Context) (*Topics, error) { return c.topics, c.catchUp(ctx) }
+
 // describe combines the entry of a topic, which may be nil, with its queues.
 func (c *Catalog) describe(ctx context.Context, name string, entry *progress.Topic) (t Topic, exists bool, _ error) {
 	if t.Name = name; trim.IsInternalTopic(name) {

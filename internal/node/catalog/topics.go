@@ -103,6 +103,18 @@ func (t *Topics) LimitsOf(name string, topic *progress.Topic) Limits {
 	return t.Kind().ruleOf(name, topic).Limits
 }
 
+// Limits returns the limits of a topic in this table.
+func (t *Topics) Limits(name string) Limits { return t.rule(name).Limits }
+
+// Queues yields the name and the number of queues of each entry, in any order.
+func (t *Topics) Queues(yield func(name string, queues int32) bool) {
+	for name, entry := range t.Snapshot().Table {
+		if !yield(name, queuesOf(&entry)) {
+			return
+		}
+	}
+}
+
 func (t *Topics) rule(name string) rule {
 	t.mu.RLock()
 	defer t.mu.RUnlock()

@@ -117,6 +117,19 @@ func (t *Table) Reads(p Position) (bool, error) {
 	return !hasLoop, nil
 }
 
+// Loops returns the group and the topic of each loop.
+func (t *Table) Loops() (all []Position) {
+	c := &t.claims
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for topic, claims := range c.byTopic {
+		for _, one := range claims {
+			all = append(all, Position{Topic: topic, Group: one.group})
+		}
+	}
+	return all
+}
+
 // addGroups adds the groups that read a topic to those with offsets in one of its queues.
 func (c *claims) addGroups(offsets map[string]int64, topic string) {
 	c.mu.Lock()

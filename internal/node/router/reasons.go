@@ -49,6 +49,10 @@ const (
 
 	Fetched
 	OwnDisk
+
+	Consumes
+	Direct
+	Works
 )
 
 // effect is what a verdict does with a consumer.
@@ -103,6 +107,10 @@ var reasons = [...]struct {
 
 	Fetched: {masterKeeps, "fetched", "the master fetches its backlog from a slave"},
 	OwnDisk: {masterKeeps, "own-disk", "far behind, but it cannot move, and no slave supplies its backlog"},
+
+	Consumes: {masterKeeps, "consumes", "its loop of Consume waits for messages, or processes a batch"},
+	Direct:   {slaveKeeps, "direct", "it reads the store of this slave directly"},
+	Works:    {noEffect, "work-queue", "workers take jobs only at the master"},
 }
 
 // String returns the reason in a word.
@@ -142,10 +150,8 @@ func (c *routed) masterReason(d *getmessage.Decision) Reason {
 		return OnDisk
 	case sent:
 		return BeyondThreshold
-	case !c.pull.Suggest && (d.Policy == getmessage.Distance || d.Reason == getmessage.WithinThreshold):
-		return WithinThreshold
 	case !c.pull.Suggest:
-		return Resident
+		return reasonOfNearness(d)
 	case !c.self.SlaveRead:
 		return SlaveReadOff
 	case c.group.WhenSlow == routing.MasterID:
@@ -160,6 +166,14 @@ func (c *routed) masterReason(d *getmessage.Decision) Reason {
 		return LittleLeft
 	}
 	return SlavesLack
+}
+
+// reasonOfNearness explains a decision that suggests no slave.
+func reasonOfNearness(d *getmessage.Decision) Reason {
+	if d.Policy == getmessage.Distance || d.Reason == getmessage.WithinThreshold {
+		return WithinThreshold
+	}
+	return Resident
 }
 
 func isAlive(p routing.Peer) bool { return p.Alive }

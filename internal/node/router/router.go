@@ -20,6 +20,7 @@
 //	sources.go                  the exchange of the table of sources between the nodes
 //	older.go, giveup.go         absent sources, and giving them up
 //	reasons.go, verdicts.go     why a group reads from a node, for the status page
+//	direct.go                   the same for the groups that read the store without a pull
 //
 // # Locks
 //
@@ -99,6 +100,7 @@ func New(o Options) *Router {
 	r.expiries = expiries{followed: time.Now(), connected: map[string]time.Time{}}
 	r.hadOthers = parts.Of(o.Store).Paths.WasReplicated()
 	r.parts = parts.Of(o.Store)
+	r.parts.NoteRead = r.NoteRead
 	r.identity = r.parts.Identity
 	r.parts.Fetcher.SetSlaves(private.Of(r.replication).Supplier)
 	r.diskSize = sync.OnceValue(func() int64 {
@@ -166,6 +168,7 @@ func (r *Router) Refresh(now time.Time) {
 	r.expiries.refresh(now, r.Leads(), r.replication.Others(nil))
 	r.refreshSources()
 	r.verdicts.tick(now)
+	r.noteLoops()
 	if len(r.others.known()) > 0 {
 		r.verdicts.renewReport()
 	}

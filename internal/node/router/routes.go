@@ -106,6 +106,8 @@ func (r *Routes) Of(group, topic string, queue int32) Route {
 		}
 	}
 	switch {
+	case r.master.note(keyOf(group, topic, loopQueue)).is(masterKeeps):
+		return Route{Node: r.master.name, Reason: Consumes}
 	case returned != 0:
 		return Route{Node: r.master.name, Reason: returned.reason()}
 	case sent && target == nil:
@@ -116,6 +118,14 @@ func (r *Routes) Of(group, topic string, queue int32) Route {
 		return Route{Reason: Unreported}
 	}
 	return Route{Reason: NoPulls}
+}
+
+// OfWorkers returns the route of a work queue in one queue. It has no node at a slave without a master.
+func (r *Routes) OfWorkers(group, topic string, queue int32) Route {
+	if route := r.Of(group, topic, queue); route.Reason == Fetched {
+		return route
+	}
+	return Route{Node: r.master.name, Reason: Works}
 }
 
 // NotePop notes that a group pops from a topic at this master. waitsUntil is the deadline of a pop that begins, and

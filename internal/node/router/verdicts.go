@@ -23,8 +23,11 @@ const (
 // queueKey is a hash of a group and a queue, which is the same at all nodes.
 type queueKey uint64
 
-// anyQueue is the queue in the key of pops.
-const anyQueue = -1
+// These stand for the queue in the keys of readers of a whole topic.
+const (
+	anyQueue  = -1 // pops
+	loopQueue = -2 // loops of node.Node.Consume
+)
 
 func keyOf(group, topic string, queue int32) queueKey {
 	mixed := xxhash.Sum64String(group) ^ bits.RotateLeft64(xxhash.Sum64String(topic), 31) + uint64(queue)
@@ -194,7 +197,7 @@ func (v *verdicts) renewReport() {
 			}
 			switch reason := n.reason(); {
 			case until <= now && reason.effect() != masterSends:
-			case until <= now || reason == Resident || reason == WithinThreshold || reason == Popped:
+			case until <= now || reason == Resident || reason == WithinThreshold || reason == Popped || reason == Consumes:
 				others = appendBounded(others, n)
 			default:
 				urgent = appendBounded(urgent, n)

@@ -1,6 +1,10 @@
 package router
 
 import (
+	"context"
+
+	"github.com/warmlog/warmlog/internal/node/catalog"
+	"github.com/warmlog/warmlog/internal/node/workgroups"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -10,6 +14,11 @@ type View struct {
 	Router      *Router
 	Replication *replication.Node
 	Broker      *BrokerView // nil for a node without a broker
+
+	// Topics returns the table of topics. After an error it may be outdated.
+	Topics func(context.Context) (*catalog.Topics, error)
+	// Workers lists the work queues.
+	Workers *workgroups.Lister
 }
 
 // BrokerView is what a broker adds to a [View].
@@ -20,7 +29,9 @@ type BrokerView struct {
 	// Broadcasts returns the queues that broadcasting groups read, without offsets: their clients keep those.
 	Broadcasts func() []progress.Lag
 	Draining   func() bool
-	Faults     func() []replication.Fault // including those of replication
+	// IsSystemTopic reports whether the broker has a topic in its table without being asked.
+	IsSystemTopic func(topic string) bool
+	Faults        func() []replication.Fault // including those of replication
 }
 
 // Access is embedded in the node and in the broker. It adds no exported name to them.

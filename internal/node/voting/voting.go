@@ -27,6 +27,16 @@ type View interface {
 	HaveOtherNodes(removed []string) bool
 	// Addresses returns the configured addresses of the voters. The caller must not change them.
 	Addresses() []string
+	// Voters returns what the last polls have shown of the voters, by address. It does not wait.
+	Voters() []Voter
+}
+
+// Voter is a raftlease.Voter for the status page.
+type Voter struct {
+	Address string
+	// Node is the name of the node beside it, and empty for an arbiter. It is nil if the voter has not told.
+	Node                  *string `json:",omitempty"`
+	Votes, Leads, Answers bool
 }
 
 // Viewer is a lease that embeds an [Access].

@@ -62,32 +62,46 @@ func oldestOf(st *journal.State, cursor journal.Key) int64 {
 func Lag(
 	ctx context.Context, store *warmlog.Store, st *journal.State, cursor journal.Key,
 ) (lag progress.Lag, oldest int64, err error) {
-	taken, completed := cursor, cursor
-	taken.Kind, completed.Kind = journal.Leases, journal.Completed
-	low, high, err := Bounds(ctx, store, st, cursor)
-	position, _ := st.Table(cursor).First()
-	next := min(max(position.Value, low), high)
-	oldest = next
-	lag = progress.Lag{Group: cursor.Group, Topic: cursor.Topic, QueueID: cursor.QueueID, Offset: next, End: high}
-	for r := range st.Table(taken).All() {
-		if r.ID >= low && r.ID < next {
-			oldest, lag.Offset = min(oldest, r.ID), lag.Offset-1
-		}
-	}
-	for r := range st.Table(completed).All() {
-		if r.ID >= next {
-			lag.Offset++
-		}
-	}
-	return lag, oldest, err
+	p, err := measure(ctx, store, st, cursor)
+	return p.Lag, p.Oldest, err
 }
 
 // Progress is the progress of a group in a queue: see [Lag].
 type Progress struct {
 	Lag    progress.Lag
 	Oldest int64
+	// Invisible is the part of the lag that workers have taken, and that is not due for another attempt yet.
+	Invisible int64
 	// Version is that of group.Position.
 	Version int64
+}
+
+// measure returns the progress for the key of a cursor.
+func measure(ctx context.Context, store *warmlog.Store, st *journal.State, cursor journal.Key) (Progress, error) {
+	taken, completed, versions := cursor, cursor, cursor
+	taken.Kind, completed.Kind, versions.Kind = journal.Leases, journal.Completed, journal.Versions
+	low, high, err := Bounds(ctx, store, st, cursor)
+	position, _ := st.Table(cursor).First()
+	version, _ := st.Table(versions).First()
+	next, now := min(max(position.Value, low), high), store.Now().UnixMilli()
+	p := Progress{Oldest: next, Version: version.Value}
+	p.Lag = progress.Lag{Group: cursor.Group, Topic: cursor.Topic, QueueID: cursor.QueueID, Offset: next, End: high}
+	for r := range st.Table(taken).All() {
+		if r.ID < low || r.ID >= next {
+			continue
+		}
+		p.Oldest = min(p.Oldest, r.ID)
+		p.Lag.Offset--
+		if r.Due > now {
+			p.Invisible++
+		}
+	}
+	for r := range st.Table(completed).All() {
+		if r.ID >= next {
+			p.Lag.Offset++
+		}
+	}
+	return p, err
 }
 
 // List returns the progress of all groups, sorted by group, topic and queue. A group counts in each queue in which it
@@ -104,16 +118,13 @@ func List(ctx context.Context, store *warmlog.Store) (all []Progress, err error)
 		}
 		addUnlisted(store, cursors)
 		for _, cursor := range slices.SortedFunc(maps.Keys(cursors), compareKeys) {
-			lag, oldest, err := Lag(ctx, store, st, cursor)
+			p, err := measure(ctx, store, st, cursor)
 			if err != nil {
 				return err
 			}
-			if isListed := cursors[cursor]; !isListed && lag.Messages() == 0 {
-				continue
+			if isListed := cursors[cursor]; isListed || p.Lag.Messages() > 0 {
+				all = append(all, p)
 			}
-			cursor.Kind = journal.Versions
-			version, _ := st.Table(cursor).First()
-			all = append(all, Progress{lag, oldest, version.Value})
 		}
 		return nil
 	})

@@ -17,9 +17,9 @@ const (
 	replayPause = 50
 )
 
-// Lister is [List] for a writable store whose lags are polled. A slave replays the whole journal for each list, with up
-// to a million timers, and an open status page asks all the time. So the result of a slow replay is used again, which
-// keeps replays at a fiftieth of the time. The zero value is ready for use.
+// Lister is [List] for a store whose lags are polled. A slave replays the whole journal for each list, with up to a
+// million timers, and an open status page asks all the time. So the result of a slow replay is used again, which keeps
+// replays at a fiftieth of the time. The zero value is ready for use.
 type Lister struct {
 	mu    wake.Mutex // held during a replay; guards the rest
 	last  []Progress
@@ -28,7 +28,8 @@ type Lister struct {
 
 // List returns the progress of all groups. The caller must not change it.
 func (l *Lister) List(ctx context.Context, store *warmlog.Store) ([]Progress, error) {
-	if store.Role() == getmessage.Master && parts.Of(store).Work.Journal() != nil {
+	ledger := parts.Of(store).Work // nil in a read-only store
+	if ledger != nil && store.Role() == getmessage.Master && ledger.Journal() != nil {
 		return List(ctx, store)
 	}
 	return l.reuse(func() ([]Progress, error) { return List(ctx, store) })

@@ -14,6 +14,8 @@ import (
 type batch struct {
 	queues []queueBatch // one for each queue with entries
 	count  int          // entries in total
+	// observed is the number of flushed entries that count for the observer, which has not been told of them yet.
+	observed int
 
 	hasDeletion bool // it must be executed before further records are collected
 }
@@ -153,11 +155,11 @@ func (d *Dispatcher) flushBatch() {
 		}
 	}
 	d.options.Health.Backlog().Add(int64(d.batch.count))
-	if dispatched := d.observer.Load(); dispatched != nil {
-		(*dispatched)(d.batch.count)
+	if o := d.observer.Load(); o != nil {
+		o.Dispatched(d.batch.observed)
 	}
 	d.batch.queues = d.batch.queues[:0]
-	d.batch.count, d.batch.hasDeletion = 0, false
+	d.batch.count, d.batch.observed, d.batch.hasDeletion = 0, 0, false
 }
 
 // flushEntries appends the collected entries of one queue, and wakes its waiters.
@@ -166,8 +168,11 @@ func (d *Dispatcher) flushEntries(b *queueBatch) {
 		return
 	}
 	b.queue.Append(b.entries)
-	first := b.end - int64(len(b.entries)/consumequeue.EntrySize)
-	d.options.Waiters.Visible(b.queue.Topic(), b.queue.ID(), first, b.entries)
+	count := len(b.entries) / consumequeue.EntrySize
+	d.options.Waiters.Visible(b.queue.Topic(), b.queue.ID(), b.end-int64(count), b.entries)
+	if o := d.observer.Load(); o != nil && o.Counts(b.queue.Topic()) {
+		d.batch.observed += count
+	}
 	b.entries = b.entries[:0]
 }
 

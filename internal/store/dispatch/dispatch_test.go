@@ -46,7 +46,10 @@ func truncate(t *testing.T, p *enginetest.Parts, off int64) []*consumequeue.Queu
 func TestLoopDispatchesEachRecordToItsQueue(t *testing.T) {
 	p := enginetest.NewParts(t)
 	var observed atomic.Int64
-	p.Dispatcher.SetObserver(func(messages int) { observed.Add(int64(messages)) })
+	p.Dispatcher.SetObserver(dispatch.Observer{
+		Counts:     func(string) bool { return true },
+		Dispatched: func(messages int) { observed.Add(int64(messages)) },
+	})
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var loop sync.WaitGroup

@@ -102,7 +102,7 @@ type Dispatcher struct {
 	log        *commitlog.Log
 	appender   *commitlog.Appender // nil before Start
 	indexer    *indexer.Indexer
-	observer   atomic.Pointer[func(messages int)]
+	observer   atomic.Pointer[Observer]
 
 	options      Options
 	queueOptions consumequeue.Options
@@ -191,8 +191,14 @@ func (d *Dispatcher) Indexer() *indexer.Indexer { return d.indexer }
 // then checked, and tombstones are applied to them. It is set from the replay on.
 func (d *Dispatcher) SetForeign(foreign bool) { d.foreign.Store(foreign) }
 
-// SetObserver sets a function that receives the number of messages in each batch. It is called with locks held.
-func (d *Dispatcher) SetObserver(dispatched func(messages int)) { d.observer.Store(&dispatched) }
+// Observer receives the number of messages in each batch. Its functions are called with locks held.
+type Observer struct {
+	Counts     func(topic string) bool // selects the topics whose entries are messages
+	Dispatched func(messages int)
+}
+
+// SetObserver sets the observer.
+func (d *Dispatcher) SetObserver(o Observer) { d.observer.Store(&o) }
 
 // Offset returns the physical offset below which all records are dispatched.
 func (d *Dispatcher) Offset() int64 { return d.offset.Load() }

@@ -121,6 +121,10 @@ type Parts struct {
 	LocalBounds   func(ctx context.Context, topic string, id int32) (low, end int64, _ error)
 	LocalMessages func(ctx context.Context, topic string, id int32, from int64) iter.Seq2[*message.View, error]
 
+	// NoteRead is nil unless the store belongs to a node or broker, which sets it before users get the store. It is
+	// called after each read that a user makes for a group with warmlog.Store.Get.
+	NoteRead func(remote.Name, *getmessage.Batch)
+
 	slaveRefusal func() error // see SetSlaveRefusal
 }
 

@@ -296,6 +296,7 @@ func (r *run) handleOldest(ctx context.Context) (*Expired, error) {
 			}
 		default:
 			r.kept = f
+			r.stay.Store(&stay{f.oldest.From, f.explain(p.step)})
 			if p.isWithinLimits() { // no condition reports it
 				p.step = keepWithinLimits
 			}

@@ -137,6 +137,8 @@ type Ledger struct {
 	loaded        bool       // the rows are those of the journal
 	subscriptions map[Position]struct{}
 	tallies       map[consumequeue.Named]*Tally
+	// deadLetterTopics are those of the open groups that do not use the default.
+	deadLetterTopics map[string]string
 	// newQueues are the queues that deliveries will create, for the messages that were accepted since Open.
 	newQueues map[consumequeue.Named]struct{}
 	refusal   refusal
@@ -152,6 +154,7 @@ type Ledger struct {
 // NewLedger returns a ledger with the saved debt.
 func NewLedger(o Options) *Ledger {
 	l := &Ledger{options: o, subscriptions: map[Position]struct{}{}, tallies: map[consumequeue.Named]*Tally{}}
+	l.deadLetterTopics = map[string]string{}
 	l.newQueues = map[consumequeue.Named]struct{}{}
 	l.saved = readDebt(o.Paths.Debt())
 	l.inherited.Store(l.saved)

@@ -1,6 +1,7 @@
 package work
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 )
@@ -28,4 +29,28 @@ func (l *Ledger) Subscriptions() []Position {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Collect(maps.Keys(l.subscriptions))
+}
+
+// DefaultDeadLetterTopic returns the topic for the dead letters of a group whose options name none.
+func DefaultDeadLetterTopic(group string) string { return deadLetterPrefix + group }
+
+// SetDeadLetterTopic records where a group puts its dead letters.
+func (l *Ledger) SetDeadLetterTopic(group, topic string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if topic == DefaultDeadLetterTopic(group) { // a broker opens a group for each name that a client chooses
+		delete(l.deadLetterTopics, group)
+	} else {
+		l.deadLetterTopics[group] = topic
+	}
+}
+
+// DeadLetterTopic returns the topic of SetDeadLetterTopic, or else the default. The ledger may be nil.
+func (l *Ledger) DeadLetterTopic(group string) string {
+	if l == nil {
+		return DefaultDeadLetterTopic(group)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return cmp.Or(l.deadLetterTopics[group], DefaultDeadLetterTopic(group))
 }
