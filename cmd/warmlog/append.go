@@ -58,7 +58,8 @@ With --json each line is an object with any of topic, queue, tags, keys, propert
 object of strings), headers, and body (a string) or bodyBase64; flags are the defaults.
 headers is a list of objects with name or nameBase64, and value or valueBase64. Blank lines
 are skipped. A line of 'cat --body' or 'cat --text' is copied, with new offsets and a new
-store time. To copy a store with its timers and consumer progress, use backup.
+store time. It is refused if its topic differs from --topic: see send for the way to another
+topic. To copy a store with its timers and consumer progress, use backup.
 
 For each message append prints a JSON line with its offsets, in the order of the input,
 once the message survives a crash of the process, or with --flushed a power failure.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -36,21 +37,17 @@ func normalize(root *cobra.Command, args []string) (*cobra.Command, []string, er
 	}
 	cmd.InitDefaultHelpFlag()
 	line := commandLine{cmd: cmd}
-	if err := line.read(rest); err != nil {
-		return cmd, nil, err
-	}
+	unreadable := line.read(rest)
 	line.attachValues()
-	if !line.has("help") {
-		if err := line.checkArguments(); err != nil {
-			return cmd, nil, err
-		}
+	if err := line.firstMistake(unreadable); err != nil {
+		return cmd, nil, err
 	}
 	return cmd, line.spelling(), nil
 }
 
 // findCommand returns the command of a line and its other words.
 func findCommand(root *cobra.Command, args []string) (*cobra.Command, []string) {
-	cmd, rest, _ := root.Find(args) // checkArguments reports an unknown command
+	cmd, rest, _ := root.Find(args) // firstMistake reports an unknown command
 	if cmd != root || !strings.HasPrefix(args[0], "-") {
 		return cmd, rest
 	}
@@ -79,13 +76,14 @@ type givenFlag struct {
 
 // argument is a word that is neither a flag nor the value of one.
 type argument struct {
-	text  string
-	after int // index of the flag just before it, or noFlag
+	text        string
+	after       int // index of the flag just before it, or noFlag
+	flagsBefore int
 }
 
 const noFlag = -1
 
-// read divides words into flags and arguments.
+// read divides words into flags and arguments. It stops at the first flag that it cannot read.
 func (l *commandLine) read(words []string) error {
 	after := noFlag
 	for len(words) > 0 {
@@ -93,17 +91,17 @@ func (l *commandLine) read(words []string) error {
 		words = words[1:]
 		if word == "--" {
 			for _, text := range words {
-				l.arguments = append(l.arguments, argument{text, noFlag})
+				l.arguments = append(l.arguments, argument{text, noFlag, len(l.flags)})
 			}
 			return nil
 		}
 		if len(word) < 2 || word[0] != '-' || after != noFlag && l.flags[after].takesNumber(word[1:]) {
-			l.arguments, after = append(l.arguments, argument{word, after}), noFlag
+			l.arguments, after = append(l.arguments, argument{word, after, len(l.flags)}), noFlag
 			continue
 		}
 		f, err := l.readFlag(word)
 		if err != nil {
-			return err
+			return cmp.Or(l.commandAfter(word, words), err)
 		}
 		if !f.hasValue && f.NoOptDefVal == "" {
 			if len(words) == 0 {
@@ -112,7 +110,7 @@ func (l *commandLine) read(words []string) error {
 			f.value, f.hasValue, words = words[0], true, words[1:]
 		}
 		if f.Name == dirFlag && l.cmd.Flags().Lookup(dirFlag) == nil {
-			l.arguments, after = slices.Insert(l.arguments, 0, argument{f.value, noFlag}), noFlag
+			l.arguments, after = slices.Insert(l.arguments, 0, argument{f.value, noFlag, len(l.flags)}), noFlag
 			continue
 		}
 		l.flags, after = append(l.flags, f), len(l.flags)
@@ -142,6 +140,28 @@ func (l *commandLine) readFlag(word string) (f givenFlag, err error) {
 		f.value, f.hasValue = text[1:], true
 	}
 	return f, nil
+}
+
+// commandAfter returns the error for an unknown command that follows its flags, as in "--broker h:1 stauts", or nil.
+// The first of these flags would be right if the command were.
+func (l *commandLine) commandAfter(flag string, rest []string) error {
+	if l.cmd.HasParent() || len(l.arguments) > 0 {
+		return nil
+	}
+	for words := append([]string{flag}, rest...); len(words) > 0; words = words[1:] {
+		if !strings.HasPrefix(words[0], "-") {
+			return unknownCommand(l.cmd, words[0])
+		}
+		name, _, hasValue := strings.Cut(strings.TrimLeft(words[0], "-"), "=")
+		owners := commandsWithFlag(l.cmd, name)
+		if len(owners) == 0 {
+			return nil
+		}
+		if !hasValue && owners[0].Flag(name).NoOptDefVal == "" && len(words) > 1 {
+			words = words[1:]
+		}
+	}
+	return nil
 }
 
 // takesNumber reports whether a word is a number for a flag whose value is optional, and missing so far.
@@ -177,24 +197,53 @@ func (l *commandLine) required() []string {
 	return slices.DeleteFunc(argumentNames(l.cmd), func(name string) bool { return name == "DIR" && l.has(brokerFlag) })
 }
 
-// checkArguments turns a directory into --dir where the command expects that, and reports missing and surplus words.
-func (l *commandLine) checkArguments() error {
-	names := l.required()
-	dir := l.cmd.Flags().Lookup(dirFlag)
-	if dir != nil && !l.has(dirFlag) && !l.cmd.HasSubCommands() && len(names) == 0 &&
-		len(l.arguments) == 1 && isDirectory(l.arguments[0].text) {
-		l.flags, l.arguments = append(l.flags, givenFlag{dir, l.arguments[0].text, true}), nil
+// firstMistake returns the error for the leftmost mistake of a line, because the later ones often follow from it.
+// unreadable is the result of read. If there is no other mistake, cobra checks the values of the flags.
+func (l *commandLine) firstMistake(unreadable error) error {
+	if l.has("help") {
+		return unreadable
 	}
+	l.moveDirectory()
 	if err := l.checkLocations(); err != nil {
 		return err
 	}
+	names := l.required()
 	switch given := len(l.arguments); {
-	case given < len(names):
-		return fmt.Errorf("missing %s\nusage: %s", strings.Join(names[given:], " and "), l.cmd.UseLine())
 	case given > len(names):
-		return l.surplus(l.arguments[len(names)])
+		word := l.arguments[len(names)]
+		earlier := l.flags[:word.flagsBefore]
+		if word.after != noFlag { // the word may be the rest of that flag's value, which surplus explains better
+			earlier = l.flags[:word.after]
+		}
+		return cmp.Or(l.checkValues(earlier), l.surplus(word))
+	case unreadable != nil:
+		return cmp.Or(l.checkValues(l.flags), unreadable)
+	case given < len(names):
+		missing := fmt.Errorf("missing %s\nusage: %s", strings.Join(names[given:], " and "), l.cmd.UseLine())
+		return cmp.Or(l.checkValues(l.flags), missing)
 	}
 	return nil
+}
+
+// checkValues returns the error that cobra would for the first invalid value. It sets the flags.
+func (l *commandLine) checkValues(flags []givenFlag) error {
+	for _, f := range flags {
+		if value, ok := f.spelledValue(); ok {
+			if err := l.cmd.Flags().Set(f.Name, value); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// moveDirectory turns a directory into --dir where the command expects that.
+func (l *commandLine) moveDirectory() {
+	dir := l.cmd.Flags().Lookup(dirFlag)
+	if dir != nil && !l.has(dirFlag) && !l.cmd.HasSubCommands() && len(l.required()) == 0 &&
+		len(l.arguments) == 1 && isDirectory(l.arguments[0].text) {
+		l.flags, l.arguments = append(l.flags, givenFlag{dir, l.arguments[0].text, true}), nil
+	}
 }
 
 // checkLocations refuses the URL of an archive where the command has no use for one. Other errors would repeat it with
@@ -287,10 +336,8 @@ func (l *commandLine) spelling() []string {
 	words := strings.Fields(l.cmd.CommandPath())[1:]
 	for _, f := range l.flags {
 		word := "--" + f.Name
-		if value := booleans[strings.ToLower(f.value)]; value != "" && f.Value.Type() == "bool" {
+		if value, ok := f.spelledValue(); ok {
 			word += "=" + value
-		} else if f.hasValue {
-			word += "=" + f.value
 		}
 		words = append(words, word)
 	}
@@ -299,6 +346,14 @@ func (l *commandLine) spelling() []string {
 		words = append(words, word.text)
 	}
 	return words
+}
+
+// spelledValue returns the value of a flag for cobra, if the line has one.
+func (f *givenFlag) spelledValue() (value string, ok bool) {
+	if value := booleans[strings.ToLower(f.value)]; value != "" && f.Value.Type() == "bool" {
+		return value, true
+	}
+	return f.value, f.hasValue
 }
 
 // argumentNames returns the names of the arguments that a command requires.

@@ -109,6 +109,46 @@ func TestMisuseNamesTheRightSpelling(t *testing.T) {
 	}
 }
 
+func TestFirstMistakeOfALineIsReported(t *testing.T) {
+	for line, want := range map[string]string{
+		"stauts --broker h:1":               `unknown command "stauts"; did you mean 'warmlog status'?`,
+		"giveup n --broker=h:1 --force":     `unknown command "giveup"; did you mean 'warmlog give-up'`,
+		"--broker h:1 stauts":               `unknown command "stauts"`,
+		"--json --text --topic=t ct d":      `unknown command "ct"`,
+		"--borker h:1 stauts":               "unknown flag --borker\n",
+		"--broker h:1":                      "'warmlog send', 'warmlog topics' and 21 more\n",
+		"topics craete t --queues 8":        `unknown command "craete"; did you mean 'warmlog topics create'?`,
+		"cat d orders --mxa 1":              `unexpected argument "orders"`,
+		"cat d --mxa 1 orders":              "unknown flag --mxa",
+		"cat d --max x --topci t":           `invalid argument "x" for "--max"`,
+		"cat --max x --text=yes d orders":   `invalid argument "x" for "--max"`,
+		"cat --text=yes d orders --max x":   `unexpected argument "orders"`,
+		"cat --max x":                       `invalid argument "x" for "--max"`,
+		"serve --drain=10 --retention 3 d":  `"--drain"`,
+		"serve --drain=10s --retention 3 d": "did you mean --retention 3d?",
+	} {
+		if _, errOut, code := tool(t, strings.Fields(line)...); code != exitMisuse || !strings.Contains(errOut, want) {
+			t.Errorf("warmlog %s: exit %d, want %q in: %s", line, code, want, errOut)
+		}
+	}
+}
+
+func TestHelpListsEachCommandUnderATask(t *testing.T) {
+	help := good(t, "--help")
+	if !strings.HasPrefix(help, "warmlog is a storage engine") {
+		t.Errorf("the help begins with %.80q", help)
+	}
+	_, others, _ := strings.Cut(help, "Additional Commands:\n")
+	others, _, _ = strings.Cut(others, "\n\n")
+	var names []string
+	for line := range strings.Lines(others) {
+		names = append(names, strings.Fields(line)[0])
+	}
+	if got := strings.Join(names, " "); got != "version completion help" {
+		t.Errorf("these commands belong to no task: %s", got)
+	}
+}
+
 func TestHelpIgnoresSurplusWords(t *testing.T) {
 	for _, line := range []string{"serve more --help", "serve -help", "-h serve", "help serve"} {
 		if out := good(t, strings.Fields(line)...); !strings.Contains(out, "serve runs a broker") {

@@ -49,17 +49,25 @@ type lineJSON struct {
 // errJournal is the result of a line that cat has printed for a record of the journal.
 var errJournal = errors.New("a record of the journal")
 
+// dropTopic is the command that leaves the place of a line of cat to the flags.
+const dropTopic = `jq -c 'del(.topic, .queue)'`
+
 // parseMessage sets the fields of m that a line specifies, and the body.
 func parseMessage(m *message.Message, line []byte) error {
 	l, err := parseLine(line)
 	if err != nil {
 		return fmt.Errorf("%w: %w", message.ErrInvalid, err)
 	}
+	given := m.Topic // by --topic
 	set(&m.Topic, l.Topic)
 	isCopy := l.MsgID != ""
 	switch {
 	case isCopy && m.Topic == warmlog.JournalTopic:
 		return errJournal
+	case isCopy && given != "" && m.Topic != given:
+		// The user wants to move the message, as for a dead letter. Taking the flag for a default would double it.
+		return fmt.Errorf("%w: cat has printed the line for topic %.300q, but --topic is %q; to put its message there, "+
+			"pass the lines through %s; to keep its topic, omit --topic", message.ErrInvalid, m.Topic, given, dropTopic)
 	case l.BodyLen > 0 && l.Body == nil && l.BodyBase64 == nil:
 		return fmt.Errorf("%w: the line has bodyLen but no body; print it with cat --body", message.ErrInvalid)
 	}

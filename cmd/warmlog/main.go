@@ -1,5 +1,5 @@
-// Command warmlog reads, checks, repairs and writes message stores in RocketMQ's formats, replicates them, and
-// runs and operates a broker or a name service.
+// Command warmlog runs and operates a broker for RocketMQ's clients. It also inspects, backs up and repairs the store
+// of a broker or of a program that embeds warmlog.
 //
 // Results go to standard output. Errors, notes and progress bars go to standard error. The exit code is 0 for
 // success, 1 if the command failed or found corruption or a difference, and 2 for misuse. After a first signal the
@@ -114,14 +114,17 @@ type app struct {
 func (a *app) command() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "warmlog",
-		Short: "Read, check and write message stores in RocketMQ's formats",
-		Long: `warmlog reads stores of RocketMQ 4.9 to 5.5 and its own: it prints messages, answers pulls
-and queries as a broker does, and checks all files.
+		Short: "Run, operate and inspect warmlog, a storage engine for message brokers",
+		Long: `warmlog is a storage engine for message brokers, which Go programs embed. It keeps a replicated
+log with topics, consumer groups and work queues, and serves a consumer that is far behind from
+a slave. This tool runs a broker for RocketMQ's clients on that engine, and operates it. It also
+inspects, backs up and repairs the directory of any store: that of a broker, of your own
+program, or of RocketMQ 4.9 to 5.5. To see the engine at work, run 'warmlog demo'.
 
-Only append, trim, repair, restore, master, replicate, serve and demo write to a store. status,
-lags, promote, in-sync, reset, trim, topics, groups, users and send work at a running broker,
-which --broker names. If that is a slave, a change of the whole group follows to its master.
-status, lags, promote, in-sync and the lists stay at the broker that you name.
+--broker names a running broker. If that is a slave, a change of messages, topics, consumer
+groups, users or nodes follows to its master. status, lags, promote, in-sync and the lists stay
+at the broker that you name. A command fails if the broker does not respond within --timeout.
+Its change can still take effect, and is safe to repeat, but send may then store a message twice.
 
 The commands that read or repair a store fail for a directory that is no store. If the log
 lacks a part that retention has not deleted, cat, get, find, inspect, lags, verify and
@@ -133,15 +136,33 @@ The directory of a store is an argument or --dir. A switch is turned off as in -
 		SilenceUsage:  true,
 	}
 	root.PersistentFlags().BoolVar(&a.json, "json", false, "print JSON, one object per line")
-	root.AddCommand(a.cat(), a.get(), a.find(), a.inspect(), a.verify(), a.diff(), a.residency(), a.append(), a.repair(), a.backup(),
-		a.trim(), a.master(), a.replicate(), a.serve(), a.nameService(), a.cluster(), a.demo())
-	root.AddCommand(a.status(), a.lags(), a.promote(), a.inSync(), a.reset(), a.giveUp(), a.removeNode(), a.restore())
-	root.AddCommand(a.arbiter(), a.voters())
-	root.AddCommand(a.topics(), a.groups(), a.users(), a.send(), a.archive())
+	a.addCommands(root)
 	a.registerVersion(root)
 	a.noteStart(root)
 	showReadableDefaults(root)
 	return root
+}
+
+// The help lists the commands in the order in which they are added.
+func init() { cobra.EnableCommandSorting = false }
+
+// addCommands adds the commands, grouped by task. Scripts find them in the help below the headings that end with
+// "Commands:".
+func (a *app) addCommands(root *cobra.Command) {
+	add := func(task string, commands ...*cobra.Command) {
+		root.AddGroup(&cobra.Group{ID: task, Title: task + " Commands:"})
+		for _, cmd := range commands {
+			cmd.GroupID = task
+			root.AddCommand(cmd)
+		}
+	}
+	add("Available") // the heading of all tasks
+	add("Demo and Server", a.demo(), a.serve(), a.arbiter(), a.nameService())
+	add("Running Broker", a.status(), a.lags(), a.send(), a.topics(), a.groups(), a.users(), a.reset(), a.trim())
+	add("Replication", a.promote(), a.inSync(), a.cluster(), a.voters(), a.removeNode(), a.giveUp())
+	add("Store Inspection", a.inspect(), a.cat(), a.find(), a.get(), a.residency())
+	add("Backup and Repair", a.backup(), a.verify(), a.repair(), a.diff(), a.restore(), a.archive())
+	add("Plain Log", a.append(), a.master(), a.replicate())
 }
 
 // noteStart sets running, and checks the files with secrets, when a command or one of its subcommands begins.

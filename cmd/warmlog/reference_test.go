@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"maps"
@@ -57,7 +58,12 @@ func commandReference() string {
 	all := withSubcommands(new(app).command())
 	owners := flagOwners(all)
 	var index, sections strings.Builder
+	task := ""
 	for _, cmd := range all {
+		if cmd.HasParent() && !cmd.Parent().HasParent() && cmd.GroupID != task {
+			task = cmd.GroupID
+			fmt.Fprintf(&index, "| **%s Commands** | |\n", cmp.Or(task, "Additional"))
+		}
 		fmt.Fprintf(&index, "| %s | %s |\n", referenceLink(cmd, cmd.CommandPath()), cmd.Short)
 		fmt.Fprintf(&sections, "\n## %s\n\n%s", cmd.CommandPath(), referenceSection(cmd, owners))
 	}

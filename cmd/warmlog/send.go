@@ -36,12 +36,17 @@ func (a *app) send() *cobra.Command {
 reads lines as append does, also with --json, where a line can have properties or a binary
 body. For each message it prints a JSON line with its offset, once the broker has confirmed it.
 
+A line of cat keeps its topic, and is refused if that differs from --topic. To send it to
+another topic, as to return a dead letter, remove its topic first, as in the last example.
+
 The command sends one message at a time, and stops at the first that fails. Like a producer,
 it creates an unknown topic if the broker allows that. With access control the user needs Pub
 on the topic, and --admin-file has the name and password of that user.`,
 		Example: `  warmlog send --broker 127.0.0.1:10911 --topic orders --body hello
   warmlog send --broker 127.0.0.1:10911 --topic orders --queue 3 --tags paid < lines.txt
-  echo '{"topic":"orders","properties":{"region":"eu"},"body":"hello"}' | warmlog send --broker 10911 --json`,
+  echo '{"topic":"orders","properties":{"region":"eu"},"body":"hello"}' | warmlog send --broker 10911 --json
+  warmlog cat /data/store --topic %DLQ%billing --body | ` + dropTopic + ` |
+      warmlog send --broker 10911 --json --topic orders`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			changed := cmd.Flags().Changed

@@ -54,6 +54,50 @@ func TestSendStoresMessages(t *testing.T) {
 	wantText(t, strings.TrimSpace(mustJSON(t, stored[3].Headers)), headersJSON)
 }
 
+func TestLineOfCatGoesToAnotherTopicOnlyWithoutItsOwn(t *testing.T) {
+	t.Parallel()
+	dir, copied := t.TempDir(), t.TempDir()
+	_, address := startBroker(t, "--dir", dir)
+	sendLines(t, "", at(address, "send --topic %DLQ%billing --body failed --tags paid")...)
+	list := func(dir, topic string) string {
+		out, _, _ := tool(t, "cat", dir, "--topic", topic, "--text")
+		return out
+	}
+	letter := waitfor.State(t, "the dead letter", func() (string, bool) {
+		letter := list(dir, "%DLQ%billing")
+		return letter, letter != ""
+	})
+	withoutTopic := strings.NewReplacer(`"topic":"%DLQ%billing",`, "", `"queue":0,`, "").Replace(letter)
+	for store, command := range map[string][]string{
+		dir:    at(address, "send --json"),
+		copied: {"append", copied, "--json", "--segment-size", "1m"},
+	} {
+		run := func(in, topic string) (errOut string, code int) {
+			_, errOut, code = toolWith(t, in, append(command, "--topic", topic)...)
+			return errOut, code
+		}
+		before := list(store, "%DLQ%billing")
+		errOut, code := run(letter, "Orders")
+		if code != exitFailed || !strings.Contains(errOut, "del(.topic, .queue)") {
+			t.Errorf("%s: exit %d, %s", command[0], code, errOut)
+		}
+		for _, in := range []string{withoutTopic, `{"topic":"Own","body":"no copy"}`} {
+			if errOut, code := run(in, "Orders"); code != exitGood {
+				t.Errorf("%s of %s: exit %d, %s", command[0], in, code, errOut)
+			}
+		}
+		waitfor.Text(t, "the line with its own topic", "no copy", func() string { return list(store, "Own") })
+		returned := lines[messageJSON](t, list(store, "Orders"))
+		if len(returned) != 1 || *returned[0].Body != "failed" || returned[0].Properties["TAGS"] != "paid" {
+			t.Errorf("%s has returned %+v", command[0], returned)
+		}
+		wantText(t, list(store, "%DLQ%billing"), before)
+		if errOut, code := run(letter, "%DLQ%billing"); code != exitGood {
+			t.Errorf("%s to the same topic: exit %d, %s", command[0], code, errOut)
+		}
+	}
+}
+
 func TestChangesAtASlaveFollowToItsMaster(t *testing.T) {
 	t.Parallel()
 	root := writeLogin(t, "root:secret")

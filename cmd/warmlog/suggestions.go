@@ -86,7 +86,7 @@ func unknownFlag(cmd *cobra.Command, word string) error {
 	case len(names) > 0:
 		text += didYouMean(names)
 	case len(owners) > 0:
-		text += "; it belongs to " + strings.Join(owners, ", ")
+		text += "; it belongs to " + listCommands(owners)
 	}
 	return errors.New(text)
 }
@@ -126,14 +126,26 @@ func visibleFlags(cmd *cobra.Command, matches func(flag string) bool) (names []s
 }
 
 // commandsWithFlag returns a command and those below it, if they have a flag.
-func commandsWithFlag(cmd *cobra.Command, name string) (paths []string) {
-	if f := cmd.Flags().Lookup(name); f != nil && !f.Hidden {
-		paths = append(paths, "'"+cmd.CommandPath()+"'")
+func commandsWithFlag(cmd *cobra.Command, name string) (owners []*cobra.Command) {
+	if f := cmd.LocalFlags().Lookup(name); f != nil && !f.Hidden {
+		owners = append(owners, cmd)
 	}
 	for _, sub := range cmd.Commands() {
-		paths = append(paths, commandsWithFlag(sub, name)...)
+		owners = append(owners, commandsWithFlag(sub, name)...)
 	}
-	return paths
+	return owners
+}
+
+// listCommands names the first of some commands, and counts the others.
+func listCommands(all []*cobra.Command) string {
+	var names []string
+	for _, cmd := range all[:min(len(all), maxSuggestions)] {
+		names = append(names, "'"+cmd.CommandPath()+"'")
+	}
+	if more := len(all) - len(names); more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), more)
+	}
+	return strings.Join(names, ", ")
 }
 
 func didYouMean(names []string) string {

@@ -15,6 +15,7 @@ func TestStatusPageFollowsTheVoters(t *testing.T) {
 	t.Parallel()
 	g := newVotingGroup(t, 1, 2, 0)
 	master, slave, arbiter, page := g.machines[0], g.machines[1], g.machines[2], testport.Address(t)
+	g.flags = nil // with a shorter lease, the voter of the master does not take the lead
 	g.start(master, "--init")
 	g.start(slave, "--http", page)
 	g.start(arbiter)
