@@ -28,7 +28,7 @@ func withMemory(b *testing.B, limit int64, body func()) {
 		b.Skip("needs root and cgroups:", err)
 	}
 	defer func() { check(b, group.Remove()) }()
-	pattern := "^" + strings.ReplaceAll(regexp.QuoteMeta(b.Name()), "/", "$/^") + "$"
+	pattern := exactPattern(b.Name())
 	child := exec.Command(os.Args[0], "-test.run=^$", "-test.bench="+pattern, "-test.benchtime=1x", "-test.v",
 		fmt.Sprint("-test.short=", testing.Short()))
 	child.Env = append(os.Environ(), group.Env(), limitedEnv+"=1", "TMPDIR="+b.TempDir())

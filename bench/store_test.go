@@ -36,7 +36,10 @@ func TestMain(m *testing.M) {
 	if err := memgroup.Join(); err != nil {
 		panic(err)
 	}
-	var err error
+	err := selectHeadlineRows()
+	if err != nil {
+		panic(err)
+	}
 	if work, err = os.MkdirTemp("", "warmlog-bench"); err != nil {
 		panic(err)
 	}
@@ -144,18 +147,14 @@ func writeQueue(b testing.TB, dir string, entries []byte, fileSize int) {
 	}
 }
 
-// appended returns a closed store to which the engine has appended with default options, once per process. The records
-// of the queues alternate. With -short the log is smaller.
+// appended returns a closed store to which the engine has appended with default options. It is deleted when the
+// benchmark ends. The records of the queues alternate. With -short the log is smaller.
 func appended(b testing.TB, bytes int64, queues int) *logStore {
 	b.Helper()
 	if testing.Short() {
 		bytes /= 8
 	}
-	name := fmt.Sprintf("appended-%d-%d", bytes, queues)
-	if s := built[name]; s != nil {
-		return s
-	}
-	s := &logStore{dir: filepath.Join(work, name), queues: queues, messages: bytes / 1024 / int64(queues)}
+	s := &logStore{dir: b.TempDir(), queues: queues, messages: bytes / 1024 / int64(queues)}
 	store, err := warmlog.Open(s.dir, warmlog.Options{})
 	check(b, err)
 	m := &message.Message{Topic: topic, Tags: "paid", Body: slices.Repeat([]byte{1}, bodySize+20)}
@@ -165,7 +164,6 @@ func appended(b testing.TB, bytes int64, queues int) *logStore {
 		check(b, err)
 	}
 	check(b, store.Close())
-	built[name] = s
 	return s
 }
 

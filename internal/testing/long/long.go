@@ -63,6 +63,9 @@ func Full(t testing.TB) {
 	Slow(t)
 }
 
+// IsAsked reports whether long tests are asked for. It is for a TestMain, which has no test to skip.
+func IsAsked() bool { return os.Getenv(variable) != "" }
+
 // IsFull reports whether the test runs in ./check --full.
 func IsFull(t testing.TB) bool {
 	t.Helper()
