@@ -64,6 +64,9 @@ import (
 // A second master after a forced promotion stays in the branch of its group, with a head of its own. The condition
 // [ArchiveForked] names that head until you drop it, and "warmlog restore --head" can bring back its messages.
 //
+// An old backup, or a slave that is promoted by force, can lack messages that the archive already has. New messages
+// then get their offsets: see [ArchiveAhead].
+//
 // Three cases need care:
 //
 //   - A clone of a whole volume looks like its original. If that is stopped, the clone counts as its successor, and its

@@ -40,7 +40,9 @@ func (s *Store) probeLoop(ctx context.Context) {
 }
 
 // probeFiles stops appends until the store is reopened if its disk has failed, or if the next Open would not find
-// them. Older segments, queues and the index do not count: new messages are safe without them.
+// them: the directory, commitlog, the newest segment, lock or warmlog/state was deleted, moved, replaced or unmounted.
+// The messages since the last probe are then only in those files, and at the slaves. Older segments, queues and the
+// index do not count: new messages are safe without them. A device that hangs shows only at the next write.
 func (s *Store) probeFiles() {
 	if s.appender.Failed() != nil {
 		return

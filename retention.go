@@ -32,7 +32,11 @@ import (
 // could set a group back to messages that are gone, and the group would report them as lost although it has consumed
 // them. While the offsets cannot be saved, no segment expires by age. The false report remains possible if the disk is
 // too full for the offsets, or if MaxBytes or DeleteAbove delete the segment, because these limits do not wait. They do
-// not wait for slaves either: see docs/retention.md#what-a-deletion-waits-for.
+// not wait for slaves either, and log "segment deleted before" then. If that warning names the slaves, let them catch
+// up before you promote one. See docs/retention.md#what-a-deletion-waits-for.
+//
+// A Store that opens the directory of a node cannot save the node's files. Before it deletes a segment, it moves the
+// newest 16 MiB of commits, and as much of changes of topics, to warmlog/carried.*, where the node finds them.
 //
 // The three limits of disk use need a file system that reports its size. They do not apply on one that reports none or
 // more than 1 EiB, such as a tmpfs without a limit and some FUSE file systems. A write that finds no space still fails

@@ -18,7 +18,7 @@ import (
 // disk that Open or a RocketMQ broker can open. It has every message that was visible before the call, and the other
 // files of the store's directory, such as saved consumer progress. It has no identity in replication, and lacks
 // the files of a voter, which must not return with old votes. It has only the local log, not the messages that only an
-// archive has. A read-only store can take a snapshot beside its writer.
+// archive has, and no backlog cache. A read-only store can take a snapshot beside its writer.
 //
 // dir must be missing, empty, or an unchanged snapshot of this store: then only changed files are copied. The copy is
 // built in dir+".partial", or in dir+"/.partial" if dir is a mount point, and replaces the former one when it is

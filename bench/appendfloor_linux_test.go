@@ -30,7 +30,7 @@ type appendFloor struct {
 	data mmap.MMap
 }
 
-const floorFile = 256 << 20
+const floorFile = 128 << 20
 
 func newAppendFloor(b testing.TB, body int) *appendFloor {
 	return &appendFloor{b: b, dir: b.TempDir(), record: make([]byte, body+120), crc: crc32.MakeTable(crc32.Castagnoli), size: scaled[int64](floorFile), at: floorFile}

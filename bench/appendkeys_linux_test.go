@@ -12,6 +12,9 @@ import (
 
 // BenchmarkAppendKeys fills a new store with messages that have a tag, a key and a unique key. The floor is the same
 // engine with records of equal size that have none.
+//
+// A run has 1 GiB of bodies, or 2 million small ones, and includes dispatch. It takes up to twice as long if the host
+// has to supply its memory first.
 func BenchmarkAppendKeys(b *testing.B) {
 	for _, shape := range backlog.FillShapes {
 		b.Run(shape.String(), func(b *testing.B) {
@@ -45,6 +48,9 @@ func BenchmarkAppendUnique(b *testing.B) {
 
 // BenchmarkDeviceBytes appends at a steady rate, and counts all writes to the device of the temporary directory. A run
 // with keys lasts until the index was written once, which takes 8 minutes at the lower rate.
+//
+// Put TMPDIR on a device without other writers. The index is written once in 256 MiB of such a log, and by Close, so a
+// shorter run has a higher ratio.
 func BenchmarkDeviceBytes(b *testing.B) {
 	for _, rate := range []int{500, 5000} {
 		for _, keys := range []bool{true, false} {

@@ -58,8 +58,25 @@ var catchUpRows = []catchUpRow{
 	{work: "tail", run: besideTail, shape: inTurn(8, 1024), memory: smallMemory},
 }
 
-// BenchmarkCatchUp replays logs from disk, with default options. Names are WORK/DISK/SHAPE; README.md explains them.
+// BenchmarkCatchUp replays logs from disk, with default options. Names are WORK/DISK/SHAPE.
 // With -short only the first row of each work runs.
+//
+//	all            one group reads all queues, with a goroutine for each; the floor scans with reads of 1 MiB
+//	serial         one goroutine serves all queues in turn
+//	groups         4 groups start together; read/log is how often the log is read
+//	one, tag       one queue, or a tag of 1 message in 50; the floor is the better of a scan and 16 exact direct reads
+//	               in flight, and reads no queue files
+//	apart          32 groups each read their own part of the log
+//	slow, stopped  like all, while those 32 groups pull five times a second, or hold a batch and stop
+//	tail           a log of 4 times the memory is replayed, while 10,000 messages a second are appended and pulled
+//
+// On "disk" the log has 512 MiB, and on "volume" 256 MiB. For one queue it has 960 MiB. The volume is that disk with
+// 3,000 reads and 125 MiB a second, which the kernel grants in slices of time, so a short run can exceed them a little.
+// With order=random, queues are filled at random, with bodies of up to twice the size. memory=N runs in a child process
+// with that limit. It and the volume need root for a cgroup.
+//
+// read/delivered counts the bytes from the device, queue files included. tail-resident-% is the lowest resident share
+// of the last 64 MiB of the log after a run.
 func BenchmarkCatchUp(b *testing.B) {
 	rows := slices.Clone(catchUpRows)
 	if testing.Short() {

@@ -30,6 +30,9 @@ func putWithCommit(ctx context.Context, n *node.Node, group string, from int64) 
 }
 
 // BenchmarkDurableCommit alternates commits that wait for the disk with Flushed appends. Each caller has its own group.
+//
+// The rows "flush" call Commit and FlushOffsets, and the rows "put" a Flushed Put with a result and a commit. Idle
+// groups fill the table up to the number of offsets in the name, and two nodes have Acks 1.
 func BenchmarkDurableCommit(b *testing.B) {
 	rows := func(b *testing.B, commit durableCommit) {
 		for _, nodes := range []int{1, 2} {

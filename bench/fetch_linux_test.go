@@ -44,6 +44,13 @@ var fetchRows = []fetchRow{
 
 // BenchmarkFetch reads a backlog at a master, which fetches it from its slave. Each node has a volume of its own, and
 // producers send Flushed messages that do not wait for the slave. The floor is a consumer of each queue at the slave.
+//
+// Run each row with 1,000 queues on its own, because every row leaves its groups and messages in the stores. The
+// master's queue files are then no longer resident, and their reads yield to the syncs of producers.
+//
+// A reader that waits for the first batch of one queue requests those of its other queues, too, and a slave accepts 256
+// open requests. So the first round takes a few round trips instead of one for each queue. That needs 32 KiB for each
+// queue in the budget for fetched records, which is half of ReadAheadBytes.
 func BenchmarkFetch(b *testing.B) {
 	for _, shape := range []backlog.Shape{backlog.BasicNeighbours.Shape, {Queues: 1000, Body: 1024}} {
 		b.Run(shape.String(), func(b *testing.B) {

@@ -10,6 +10,8 @@ import (
 )
 
 // BenchmarkFindByKey searches a store that has 400,000 keys in memory, and as many in each of its index files.
+//
+// first-ns is the first search, which builds a hash table of the keys in memory.
 func BenchmarkFindByKey(b *testing.B) {
 	for files := range 2 {
 		b.Run(fmt.Sprint("files=", files), func(b *testing.B) {

@@ -13,6 +13,9 @@ import (
 
 // BenchmarkGetChecked reads a resident log as brokers write it, with the requests that they make. All messages match
 // the filter. The floor is the same pass with plain pulls.
+//
+// These pulls wait for memory. A plain one loads 2.5 cache lines of a record on average, and the check adds the line
+// with the topic, which follows the body.
 func BenchmarkGetChecked(b *testing.B) {
 	tags := getmessage.NewTagFilter(backlog.Tag+" || "+backlog.RareTag, false)
 	for _, queues := range []int{1, 8, 1000} {

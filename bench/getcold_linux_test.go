@@ -19,6 +19,8 @@ const coldLog = 256 << 20
 // BenchmarkGetCold pulls from a log of 256 MiB that is not resident, which the kernel confirms before each
 // round. The floor reads the same bytes by pread. Batches have 32 messages with a raised limit for cold reads,
 // or 8 by default.
+//
+// read/asked is the number of bytes that the device has read for each requested byte.
 func BenchmarkGetCold(b *testing.B) {
 	s := appended(b, coldLog, 1)
 	for _, batch := range []int{32, 8} {

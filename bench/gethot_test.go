@@ -92,6 +92,10 @@ func request(batch int) getmessage.Request {
 }
 
 // BenchmarkGetHot pulls from a log of 1 GiB in the page cache.
+//
+// It touches 8 bytes of each message. The floor looks up a queue entry in mapped files, takes a slice, and touches as
+// many. Each pull depends on the one before, as with a real consumer. Otherwise the processor would overlap the cache
+// misses of several pulls of the floor, and make its random single pulls a third faster.
 func BenchmarkGetHot(b *testing.B) {
 	s := appended(b, hotLog, 1)
 	store, f := s.open(b, warmlog.Options{}), s.floor(b, gib)

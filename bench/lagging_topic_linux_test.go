@@ -57,6 +57,10 @@ var laggingRows = []struct {
 
 // BenchmarkLaggingTopic measures how fast a group that was stopped reads one topic of many from a cloud volume, beside
 // the producers of BenchmarkNeighbours. The floor is the same store without its backlog cache.
+//
+// The group stops while 3.3 GiB are appended to topics with equal traffic, and the nodes then restart without their
+// page cache. The row whileCopying needs -backlog.phase 20s. A sixth of its messages go to the topic of a group that
+// first keeps up, and then lags.
 func BenchmarkLaggingTopic(b *testing.B) {
 	rows, bytes := laggingRows, int64(3200<<20)
 	if testing.Short() {

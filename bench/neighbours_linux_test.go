@@ -61,6 +61,25 @@ var neighboursVariants = []neighboursRow{
 
 // BenchmarkNeighbours measures what the reading of a backlog does to producers and to consumers at the tail, on a disk
 // with one budget for reads and writes. The floor is their latency without the backlog.
+//
+// Each message has a tag and two keys, at most 64 sends wait for an answer, and one group reads at the end of the
+// queues. A run has these steps:
+//
+//  1. It opens the stores with default options, and evicts their segments and queue files.
+//  2. It sends 32 MiB. Until then, the bursts of zeros ahead of the log grow, which would slow a later phase down.
+//  3. It measures one phase without the backlog and one with it, each after a warm-up of a quarter of a phase.
+//
+// A phase of 30 s includes several checkpoints and one sync of the key index. A replayed backlog is one segment of 1
+// GiB, which the group begins again at its end. Bytes that it then finds in the read-ahead do not count. In "newSlave"
+// and "snapshot", the copy of a log takes the place of the group. "lastSegment" replays the segment that is being
+// written, which allows no direct reads.
+//
+// A latency counts from when a message was due, and includes up to a millisecond by which the producer's timer is late.
+// A send without an answer counts with the time until the end of its phase, so of-rate shows an overload. of-left is
+// the rate of the backlog, divided by the bandwidth that the writes leave.
+//
+// A volume keeps its blocks in memory, because an image on a disk would add the stalls of that disk. It takes about 2
+// GiB for each store, and 0.7 GiB for each further run. A row with a new slave or a snapshot takes up to 12 GiB.
 func BenchmarkNeighbours(b *testing.B) {
 	rows := neighboursRows
 	var shared []*disktest.Volume // saves time with -short; images that all full rows share would grow by many GiB

@@ -78,6 +78,29 @@ func replicatedRows() []replicatedRow {
 
 // BenchmarkReplicated appends messages of 1 KiB at a node that waits for one slave. The floor only copies the bytes to
 // the slaves and to a file for each node.
+//
+// Each writer stays with one of 8 queues, and appends again as soon as it has an answer. A round fails unless each node
+// shows exactly the acknowledged number of messages. These are the rows besides "append", which have 64 writers unless
+// they name a number:
+//
+//	with/async, putAsync    one goroutine keeps 64 calls in flight; put, putAsync have 4 messages in a call
+//	with/sync               each writer calls PutAsync, Commit and Sync
+//	with/jobs               8 workers each append a job, take one and acknowledge it; all three calls wait for the slave
+//	with/lease, tls, keys   a lease in memory; TLS on the link; a tag and keys in each message, and 1,000 queues
+//	with/flushed            both stores are Flushed, with AckFlushed; the floor syncs a growing file after each write
+//	voters                  three nodes with a voter each; each round also measures three with an etcd from PATH
+//	noSlave                 the master has no slave, and Acks 0
+//	visible                 one writer pulls each of its messages at the slave: alone, or beside other appends
+//	link=D                  a proxy delays each direction, and allows 4 MiB in flight; async has 2,048 calls in flight,
+//	                        and steady 5,000 appends a second that do not wait for earlier answers
+//
+// In the floor, writers copy their bodies to a buffer and wait. One goroutine writes the buffer to each slave and to a
+// file, and releases the writers at the first answer. A slave writes the bytes to a file before it answers. The floor
+// has one buffer in flight, so over a link with latency a master that sends several is faster.
+//
+// cpu-us/msg is the processor time of writers, nodes, voters and the proxy, but not of etcd. writes/msg counts their
+// calls of write, pwrite and writev. Each phase has a lead-in of a fifth of its length, and ends early after
+// -replicated.messages, which limits its files to about 7 GiB for each node.
 func BenchmarkReplicated(b *testing.B) {
 	for _, row := range replicatedRows() {
 		b.Run(row.name, func(b *testing.B) {

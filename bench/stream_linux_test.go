@@ -14,6 +14,9 @@ import (
 )
 
 // BenchmarkStream appends without pauses in one goroutine, while one group runs Consume.
+//
+// It measures the second of two phases of 2 s, after a pause in which the host takes free memory back. The floor writes
+// records of the same size to a file, a MiB at a time, while another goroutine reads a byte of each from a mapping.
 func BenchmarkStream(b *testing.B) {
 	for _, s := range backlog.Streams {
 		b.Run(s.String(), func(b *testing.B) {

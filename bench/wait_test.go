@@ -40,6 +40,8 @@ var waiterCounts = []int{1, 1000, 100_000}
 
 // BenchmarkWait registers waiters with a deadline at the end of a queue, and wakes them all with one message.
 // Times are per waiter.
+//
+// The floor of this benchmark and the next two passes a value to another goroutine and back.
 func BenchmarkWait(b *testing.B) {
 	for _, waiters := range waiterCounts {
 		b.Run(fmt.Sprintf("waiters=%d", waiters), func(b *testing.B) {

@@ -36,6 +36,9 @@
 // stops hands over first, and can go on forwarding until all clients have new routes: see [Broker.Drain].
 // A broker whose master is a RocketMQ broker refuses sends instead. Each forwarded client takes up to two connections
 // at the master, one for sends and one for pops. A pop that waits at a master which hands over ends without messages.
+// If there is no master for 1.5 s, a send is refused and nothing is stored. Later ones are refused at once, so that the
+// producer can try another master. A send that the master has not answered within 2.5 s gets SYSTEM_ERROR. Requests of
+// mqadmin are not forwarded.
 //
 // While there is no master, consumers that pull continue at a slave, even those that lock their queues to keep the
 // order. The offsets that they commit there reach the master when it returns.
@@ -87,6 +90,7 @@
 //
 // A client that has used up its share of a table keeps its entries. Only the request that needs a new entry fails, even
 // if it is a heartbeat or a pull. An administrator may fill the tables of topics, queues and groups completely.
+// Without access control a client can reconnect for a new share, so the rule stops only accidents.
 // mqadmin brokerStatus shows the use of each named limit as limit.NAME.
 //
 // These limits have no option. A request that exceeds one is refused:

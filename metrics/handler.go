@@ -29,8 +29,9 @@ const maxScrapes = 4 // at a time; more get status 503
 //     selects up to 200 of each, and filter those with a text in their group, topic or node, or with a role or reason.
 //   - /metrics has the metrics of a [Collector], of the process, and of each Lagger that is a [prometheus.Collector].
 //   - /healthz has status 503 if the store is closed, a condition refuses appends, or a master lacks disk space,
-//     slaves or its lease, or is starting. Otherwise it has 200. The body lists the reasons, the conditions,
-//     the lasting faults of the group, and the replicas that are disconnected or far behind.
+//     slaves or its lease, or is starting. Otherwise it has 200, also at a slave without a master, which still serves
+//     consumers. The body lists the reasons, the conditions, the lasting faults of the group, and the replicas that are
+//     disconnected or far behind.
 //   - /readyz has status 200 if the next node of a rolling restart may stop: see [replication.Node.Readiness].
 //     Otherwise it has 503 and the reason. Without a node among the Laggers, only a master can be ready.
 //

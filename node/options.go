@@ -16,7 +16,8 @@ type Options struct {
 	// Zone is the location of this node. Consumers prefer a slave in their own zone: see [PullRequest]. A master that
 	// fetches a backlog for its readers prefers a slave in this zone.
 	Zone string
-	// NoSlaveRead keeps consumers at the master, and refuses their pulls while this node is a slave.
+	// NoSlaveRead keeps consumers at the master, and refuses their pulls while this node is a slave. A master with it
+	// fetches nothing, and no master fetches a backlog from a slave with it.
 	NoSlaveRead bool
 
 	// Store configures the store. The node sets Role. Retention.Readers is extended by the groups with offsets, so

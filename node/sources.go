@@ -41,7 +41,10 @@ import (
 //
 // Readers of expired messages wait for a slave that is no source only until it has been disconnected for 5 s. After a
 // start or a promotion, the master gives such slaves the same time to connect. Readers of a corrupt record wait for
-// such a slave for an hour, and for a source without limit: see docs/backup.md#corruption.
+// such a slave for an hour, and for a source without limit: see docs/backup.md#corruption. A start or a promotion of
+// the master begins that hour again. Lookups, searches and Store.Messages wait only for the connected nodes, for up to
+// 5 s, and then return the error. A corrupt record of the journal pauses timers and work queues in the same way, but
+// only until the master refuses appends for lack of space.
 //
 // # A node without replication
 //

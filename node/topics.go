@@ -45,7 +45,14 @@ type Topic struct {
 	// limit at once. Other programs that read the directory see it after the next check of retention.
 	//
 	// The limit does not wait for offsets to be saved. So after a crash or a change of the master, a group continues at
-	// its saved offset even if the limit has passed that: see docs/retention.md#limits-after-a-crash.
+	// its saved offset even if the limit has passed that, back to the last trim, and is not told of a loss. With a
+	// limit of 1,000, a group that has consumed 1,800 messages but saved only offset 300 continues there, while the
+	// queue begins at 800 for other readers. The master trims the queue once the group has caught up, or when the limit
+	// passes a message that was appended after the crash.
+	//
+	// MaxAge and MaxBytes wait for such a group only during the first minute of the master. The limits of the store, a
+	// raised MaxMessages and a disk that is short of space do not wait. The loss that a group is told of can then
+	// include messages that it has consumed.
 	//
 	// When ChangeTopic raises the limit, messages that are appended during the call may count for the new one only, and
 	// no event reports the unread ones that the former limit has removed since the last check.

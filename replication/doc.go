@@ -93,6 +93,9 @@
 //     quarantine, and copies the master's. It cannot take back a change of settings whose record was deleted, too. Both
 //     nodes need a release after 0.4 for this case.
 //
+// If the former master has deleted timers or the state of work queues whose copies were among those records, the
+// scheduler of the new master appends them again.
+//
 // The reverse case is a promoted master that returns with an empty directory or a backup, and with the options of a
 // slave. The other nodes tell it that it is the master. It waits for all of them, copies their log, and leads.
 //

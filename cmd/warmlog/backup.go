@@ -30,6 +30,9 @@ has lost its first segment, backup cannot tell that from retention.
 The copy has only the local log, not the messages that only an archive has. It lacks the
 directory voter, because a voter must not return with old votes.
 
+To restore a store in a mount point or a link, empty that, and run 'cp -a COPY/. DIR'. If the
+files then belong to another user than the one who runs the store, correct that with chown -R.
+
 If root runs backup, COPY keeps its owner. If COPY is missing, or empty and owned by root, it
 gets the owner of the store. To keep that user out of the backup, put it below a directory
 that only root can enter.

@@ -123,8 +123,10 @@ program, or of RocketMQ 4.9 to 5.5. To see the engine at work, run 'warmlog demo
 
 --broker names a running broker. If that is a slave, a change of messages, topics, consumer
 groups, users or nodes follows to its master. status, lags, promote, in-sync and the lists stay
-at the broker that you name. A command fails if the broker does not respond within --timeout.
-Its change can still take effect, and is safe to repeat, but send may then store a message twice.
+at the broker that you name. To follow, the user needs Get on the cluster, and --tls-ca must
+accept the --advertise address of the master. A command fails if the broker does not respond
+within --timeout. Its change can still take effect, and is safe to repeat, but send may then
+store a message twice.
 
 The commands that read or repair a store fail for a directory that is no store. If the log
 lacks a part that retention has not deleted, cat, get, find, inspect, lags, verify and

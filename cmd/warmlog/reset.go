@@ -32,7 +32,8 @@ unacknowledged message, so it also gets the later ones again.
 
 Consumers can be stopped or running, and can pull or pop. Running ones move with their next
 request, and first finish the messages that they have. Groups that broadcast keep their
-offsets in their clients, and cannot be reset.
+offsets in their clients, and cannot be reset. RocketMQ's Go client takes about 20 s to follow.
+If it stops in the first seconds, it can commit its former offset and so undo the reset.
 
 The command changes one broker group, at its master, and is safe to repeat. With access
 control the user needs Update on the group and the topic, and Get on both to see the former

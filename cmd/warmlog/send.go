@@ -38,6 +38,7 @@ body. For each message it prints a JSON line with its offset, once the broker ha
 
 A line of cat keeps its topic, and is refused if that differs from --topic. To send it to
 another topic, as to return a dead letter, remove its topic first, as in the last example.
+A broker with --deduplicate drops such a copy while it still remembers the original.
 
 The command sends one message at a time, and stops at the first that fails. Like a producer,
 it creates an unknown topic if the broker allows that. With access control the user needs Pub

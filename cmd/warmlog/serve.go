@@ -29,6 +29,8 @@ func (a *app) serve() *cobra.Command {
 		Long: `serve runs a broker for RocketMQ's clients, mqadmin and slaves. Without flags it is a
 master with its own name service, reachable from this machine only.
 
+If a host name in its own addresses does not resolve yet, as in a new container, it waits for it.
+
 With -c it reads RocketMQ's broker.conf, and has RocketMQ's defaults for the directory, the
 name and the addresses: ~/store, the host name, all interfaces, and NAMESRV_ADDR. The name of
 a flag is a key there too. Flags win. mqadmin getBrokerConfig shows the settings, and
@@ -48,8 +50,9 @@ If that set is lost, run warmlog promote --force at one broker: an unclean elect
 Sends pause for --lease-ttl if the master fails, and for at most --dead-after if a slave fails.
 
 After a signal, an elected master hands over. If its successor is still catching up, it first
-waits for a part of --grace. With --drain it then forwards sends for 35 s, or as in --drain 10s,
-until all producers have new routes. That time does not count for --grace.
+waits for half of --grace, or all but 10 s if that is more. With --drain it then forwards sends
+for 35 s, or as in --drain 10s, until all producers have new routes. That time does not count
+for --grace, and /healthz has status 503 during it. Without --lease there is no drain.
 Restart the next broker of a group when /readyz of --http has status 200.
 
 In a store that RocketMQ or release 0.1 has written, the defaults of --retention

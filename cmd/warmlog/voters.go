@@ -34,8 +34,10 @@ One member leads the voters. That is usually the voter of the master, but need n
 cluster shows the master. A voter that is no member is new, was removed, or has lost its
 state.
 
-The command needs the secret and the TLS of the brokers. The exit code is 0 if a voter
-answers. docs/replication.md#changing-the-voters shows how to add, replace and remove voters.
+The command needs the secret and the TLS of the brokers. If they have --cluster Shop and
+--broker-name shop-a, it needs --cluster Shop/shop-a. For embedded nodes it needs --cluster
+only if their lease has one. The exit code is 0 if a voter answers.
+docs/replication.md#changing-the-voters shows how to add, replace and remove voters.
 
 A voter keeps its ID and its votes in the directory "voter" below --dir. It cannot see by
 itself that its volume was rolled back to a snapshot, and could then vote twice. So after a

@@ -26,8 +26,9 @@
 //   - another voter has seen it further than it is now, as after the rollback of a volume.
 //
 // The new ID has no vote. A majority of the others puts it in the place of the member whose address or ID it has had,
-// once that member is silent. A copy at another address gives that place back if its original returns. A rollback stays
-// unnoticed only if the voters that it then meets have not seen it since.
+// once that member is silent. A copy at another address gives that place back if its original returns. One that has
+// found its original running gets no vote until [Lease.AddVoter]. A rollback stays unnoticed only if the voters that it
+// then meets have not seen it since.
 //
 // # Groups
 //

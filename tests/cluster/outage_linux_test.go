@@ -33,6 +33,10 @@ var outages = []outage{
 
 // BenchmarkOutage reports the longest time without an acknowledged message, with default timeouts. The producers try
 // all brokers at once, so the time that a client needs to find the new master is not included.
+//
+// The rows "etcd" and "voters" have three brokers with --in-sync 1, and "arbiter" has two. In each round a broker is
+// stopped by SIGTERM, killed, or hung by SIGSTOP. The voter of the master leads the voters, so they must elect first
+// when the fault hits that broker. In "static/promotion" an operator promotes a slave beside a running master.
 func BenchmarkOutage(b *testing.B) {
 	for _, s := range allSetups {
 		for _, o := range outages {

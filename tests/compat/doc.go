@@ -26,6 +26,22 @@
 // A new command, kind of output line or metric enters a baseline only if a test makes the tool show it. Extend
 // output_test.go or http_test.go before the next release is recorded.
 //
+// # After a release
+//
+//  1. Add its baseline as above, and check that its own tests run as below. List those that fail by chance in its
+//     racy-tests.txt.
+//  2. Set lastRelease in tests/upgrade/tool_test.go to that commit. Give the former one a name of its own, and add it
+//     to earlierReleases and to the lists in embedded_test.go. Tests of features that it lacks must use that name.
+//  3. Add its stores with "WARMLOG_TESTS=long go test ./tests/upgrade -run OfLastRelease -record". If the release has
+//     added a record or a file, first make one of these tests write it.
+//  4. Let watermill/go.mod require the release, because its replace directive has no effect for the users of that
+//     module. "go test ./tests/repo -run FetchedModules" fails until then, and prints the version.
+//  5. Look for changed meanings, which no baseline shows. "tests/compat/docdiff FORMER REV" prints how the
+//     documentation of each public package has changed. Try each changed sentence about a default, a limit or a
+//     callback with both releases, and compare their benchmarks in alternating runs. Repair what a program would
+//     notice.
+//  6. Add the commit to the table in docs/upgrading.md.
+//
 // # The tests of releases
 //
 // A baseline shows names and types, but not what a call does. So a long test takes the black-box tests of node, group

@@ -22,6 +22,10 @@ type flushedPair struct {
 
 // BenchmarkNeighbours sends to a pair of warmlog serve and to a pair of RocketMQ brokers, while a group replays a
 // backlog at the slave. Each broker has a disk with one budget for reads and writes.
+//
+// Both pairs have SYNC_FLUSH and SYNC_MASTER. warmlog restarts before each run. RocketMQ keeps running, and has one
+// more run that warms up its JVMs. Its slave begins with a copy of the master's files, because a new one would copy
+// only the last segment.
 func BenchmarkNeighbours(b *testing.B) {
 	n := backlog.BasicNeighbours
 	b.Run("warmlog", func(b *testing.B) { measurePair(b, n, n.LapBytes(), ownFlushedPair) })

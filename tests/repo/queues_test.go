@@ -78,6 +78,9 @@ func (s source) rawQueueUses() (all []string) {
 	if own, _ := floorOf(path.Dir(s.path)); own <= store || own == tests {
 		return nil
 	}
+	if path.Dir(s.path) == "examples/engine" { // it shows how to do without a store
+		return nil
+	}
 	for _, spec := range s.Imports {
 		imported := strings.TrimPrefix(importPath(spec), module+"/")
 		if slices.Contains([]string{"internal/store/dispatch", "internal/store/record"}, imported) {

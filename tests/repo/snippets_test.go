@@ -25,6 +25,13 @@ var programOutputs = map[string][]string{
 	"docs/store.md": {"0 hello\n", "0 hello\n1 hello\n"},
 }
 
+// excerpts has the directory of a program for each page whose code is a part of that program.
+var excerpts = map[string]string{"docs/engine.md": "examples/engine"}
+
+// inMemory replaces the calls that would open a socket by those of the surroundings.
+var inMemory = strings.NewReplacer(
+	"node.Open(", "openNode(", "raftlease.Open(", "openVoter(", "go http.ListenAndServe(", "getPage(")
+
 var (
 	goFence     = regexp.MustCompile("(?ms)^[ \t]*```go\\b[^\n]*\n(.*?)^[ \t]*```")
 	commentCode = regexp.MustCompile(`(?m)(^//\t.*\n(//\n)?)+`)
@@ -56,7 +63,7 @@ func snippets(t *testing.T) (all []snippet) {
 	}
 	for _, page := range markdownPages(t) {
 		isManual := strings.HasPrefix(page, "docs/") || filepath.Base(page) == "README.md"
-		if isManual && page != "docs/tutorial.md" && isInRootModule(page) {
+		if isManual && page != "docs/tutorial.md" && excerpts[page] == "" && isInRootModule(page) {
 			all = append(all, read(page, goFence, 1)...)
 		}
 	}
@@ -94,6 +101,31 @@ func TestProgramsOfTheManualRun(t *testing.T) {
 	}
 }
 
+func TestExcerptsAreInTheirPrograms(t *testing.T) {
+	words := func(code string) string { return strings.Join(strings.Fields(code), " ") }
+	for page, dir := range excerpts {
+		files, err := filepath.Glob(dir + "/*.go")
+		must(t, err)
+		var program string
+		for _, file := range files {
+			source, err := os.ReadFile(file)
+			must(t, err)
+			program += words(string(source))
+		}
+		blocks := markdownBlocks(t, page)
+		if len(blocks) == 0 {
+			t.Errorf("%s has no code", page)
+		}
+		for _, block := range blocks {
+			for _, part := range ellipsis.Split(block.text, -1) {
+				if !strings.Contains(program, words(part)) {
+					t.Errorf("%s has code that %s lacks:\n%s", page, dir, part)
+				}
+			}
+		}
+	}
+}
+
 // Each block that is no whole program becomes a function of one test, which is built once.
 func TestSnippetsOfTheManualRun(t *testing.T) {
 	if _, err := exec.LookPath("go"); err != nil {
@@ -124,7 +156,7 @@ func TestSnippetsOfTheManualRun(t *testing.T) {
 func (s snippet) element(t *testing.T) string {
 	page, err := filepath.Abs(s.file)
 	must(t, err)
-	code := strings.ReplaceAll(ellipsis.ReplaceAllString(s.code, ""), "node.Open(", "openNode(")
+	code := inMemory.Replace(ellipsis.ReplaceAllString(s.code, ""))
 	function := fmt.Sprintf("func() error {\n//line %s:%d\n%sreturn nil}", page, s.line, code)
 	files := token.NewFileSet()
 	parsed, err := parser.ParseExprFrom(files, "", function, 0)

@@ -65,6 +65,24 @@ func TestTutorialPrintsWhatItShows(t *testing.T) {
 	}
 }
 
+// A reader may skip to the last program, and start it as printed.
+func TestLastProgramOfTheTutorialStartsInEmptyDirectories(t *testing.T) {
+	long.Slow(t)
+	dir := t.TempDir()
+	program := growingProgram{declarations: map[string]string{}}
+	var lastSessions []string
+	for _, block := range withTestPorts(t, markdownBlocks(t, "docs/tutorial.md")) {
+		if block.language == "go" {
+			program.add(t, block.text)
+			lastSessions = nil
+		} else {
+			lastSessions = append(lastSessions, block.text)
+		}
+	}
+	build := func() { buildProgram(t, program.source(), filepath.Join(dir, "broker")) }
+	followSession(t, startShell(t, dir), lastSessions[0], build) // ends with the election
+}
+
 // followSession runs the commands of a block, each of which follows a prompt and precedes its output.
 func followSession(t *testing.T, sh *shell, session string, build func()) {
 	var previous []string

@@ -24,7 +24,7 @@ const (
 )
 
 // errUncopied is the reason for keepForSlaves.
-var errUncopied = errors.New("it has waiting messages or leases whose copies a slave lacks")
+var errUncopied = errors.New("it has waiting messages or receipts whose copies a slave lacks")
 
 // straggler is the slave whose log is the shortest.
 type straggler struct {

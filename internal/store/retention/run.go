@@ -363,7 +363,7 @@ func (f *findings) whyKept(reason step) (health.Name, error) {
 		return health.KeptJournal, errUncopied
 	case keepForJournal:
 		cause := cmp.Or(f.journal.compactErr, errNotCompacted)
-		return health.KeptJournal, fmt.Errorf("it has waiting messages or leases: %w", cause)
+		return health.KeptJournal, fmt.Errorf("it has waiting messages or receipts: %w", cause)
 	}
 	return "", nil
 }

@@ -10,7 +10,10 @@
 package snippets
 
 import (
+	"bytes"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -25,23 +28,36 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/archive"
 	"github.com/warmlog/warmlog/archive/s3"
+	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/node/network"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/metrics"
 	"github.com/warmlog/warmlog/node"
+	"github.com/warmlog/warmlog/offline"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
+	"github.com/warmlog/warmlog/replication/raftlease"
 	"github.com/warmlog/warmlog/schedule"
 )
 
 // These imports are only for the fragments.
 var _, _, _, _, _ = fmt.Sprint, log.Print, s3.New, progress.NewGroup, replication.At
+var _, _, _, _, _, _ = bytes.TrimSpace, tls.Dial, x509.NewCertPool, consumequeue.Lower, metrics.Handler, offline.Verify
 
 // The variables that fragments use without declaring them. Each fragment gets new ones.
 var (
 	ctx context.Context // ends when the fragment has waited for a simulated minute
 	dir string          // empty
+	// These are for the pages on operation: see operation_test.go.
+	backupDir, host string
+	isFirstStart    bool
+	lease           *raftlease.Lease
+	nodeOptions     node.Options
+	voterOptions    raftlease.Options
+	bucket          archive.Bucket
 
 	// The node and the store are apart. Each has ten messages in queue 0 of "orders", "words" and "jobs".
 	n     *node.Node
@@ -66,11 +82,31 @@ var (
 func bill([]message.View) error   { return nil }
 func invoice(order []byte) []byte { return order }
 
-// details are for the fragments that contain a text. All fields are optional.
-var details = map[string]struct {
+// detail is what a fragment needs besides the usual variables. All fields are optional.
+type detail struct {
 	prepare, verify func()
 	output          string
-}{
+	each            func(run func()) // runs the fragment several times
+}
+
+// details are for the fragments that contain a text.
+var details = map[string]detail{
+	`raftlease.Open(`:     {each: inThreeProcesses},
+	`lease.AddVoter(`:     {prepare: addFourthVoter, verify: func() { hasVoters("10.0.0.1", "10.0.0.2", "10.0.0.4") }},
+	`n.Remove(`:           {prepare: stopThirdNode, verify: func() { hasRemoved("10.0.0.3:8080") }},
+	`n.Promote(`:          {prepare: loseMaster, verify: func() { fill(n.Store(), "orders", 1, nil) }},
+	`tls.LoadX509KeyPair`: {prepare: writeCredentials, verify: func() { openThree() }},
+	`n.Lags(`:             {prepare: commitBilling, output: "master accepts messages [] []\nbilling orders 0 3\n"},
+	`n.Reset(`:            {prepare: commitBilling, verify: func() { hasOffset(0) }},
+	`.Snapshot(`:          {verify: func() { hasEnd(openBackup(), "orders", 10) }},
+	`backup.Messages(`:    {prepare: deleteAfterBackup, verify: func() { hasEnd(n.Store(), "orders", 10) }},
+	`RestoreArchive(`:     {prepare: archiveStore},
+	`offline.Verify(`:     {prepare: corruptRecord},
+	`offline.Repair(`:     {prepare: func() { check(store.Snapshot(ctx, dir)) }},
+	`rescue.Forward(`: {
+		prepare: func() { fill(store, "%DLQ%mailers", 3, nil) },
+		verify:  func() { hasEnd(store, "jobs", 13) },
+	},
 	`"charge-4711"`:             {verify: func() { hasEnd(n.Store(), "payments", 1) }},
 	`"transfer-17"`:             {verify: func() { hasEnd(n.Store(), "accounts", 2) }},
 	`{ExpectedEnd: &version}`:   {verify: func() { hasEnd(n.Store(), "events", 1) }},
@@ -100,6 +136,7 @@ func setUp(code string) {
 	t.Cleanup(stop)
 	dir, err, body, version = t.TempDir(), nil, []byte("a book"), 0
 	options, master, slave = warmlog.Options{}, node.Options{}, node.Options{}
+	backupDir, nodeOptions, voterOptions, machine = t.TempDir(), node.Options{}, raftlease.Options{}, nil
 	debit, credit = &message.Message{Topic: "accounts"}, &message.Message{Topic: "accounts"}
 	events = []*message.Message{{Topic: "events"}}
 	requests = []node.PullRequest{{Topic: "orders", Group: "billing", Offset: node.Committed}}
@@ -140,11 +177,15 @@ func checkOptions(code string) {
 
 // openNode replaces node.Open. Whatever addresses the options name, the network is in memory.
 func openNode(ctx context.Context, dir string, o node.Options) (*node.Node, error) {
-	listens := o.Replication.Listen != ""
-	if bubble.Connect(t, &o.Replication); !listens {
-		o.Replication.Listen = ""
+	switch {
+	case machine != nil:
+		network.Set(&o.Replication, machine)
+	case o.Replication.Listen != "" || o.Replication.Master != nil:
+		bubble.Connect(t, &o.Replication)
 	}
-	return node.Open(ctx, dir, o)
+	n, err := node.Open(ctx, dir, o)
+	opened = append(opened, n)
+	return n, err
 }
 
 func openStore(o warmlog.Options) *warmlog.Store { return mustOpen(warmlog.Open(t.TempDir(), o)) }
@@ -217,7 +258,9 @@ func (s snippet) test(test *testing.T) {
 	if own.prepare != nil {
 		own.prepare()
 	}
-	if printed := s.printed(); own.output != "" && printed != own.output {
+	if own.each != nil {
+		own.each(func() { s.printed() })
+	} else if printed := s.printed(); own.output != "" && printed != own.output {
 		t.Errorf("the snippet prints %q, want %q", printed, own.output)
 	}
 	for _, line := range s.bodies {
