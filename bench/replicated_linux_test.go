@@ -85,14 +85,14 @@ func replicatedRows() []replicatedRow {
 //
 //	with/async, putAsync    one goroutine keeps 64 calls in flight; put, putAsync have 4 messages in a call
 //	with/sync               each writer calls PutAsync, Commit and Sync
-//	with/jobs               8 workers each append a job, take one and acknowledge it; all three calls wait for the slave
+//	with/jobs               8 workers each append a job, take one and acknowledge it, and always wait for the slave
 //	with/lease, tls, keys   a lease in memory; TLS on the link; a tag and keys in each message, and 1,000 queues
 //	with/flushed            both stores are Flushed, with AckFlushed; the floor syncs a growing file after each write
 //	voters                  three nodes with a voter each; each round also measures three with an etcd from PATH
 //	noSlave                 the master has no slave, and Acks 0
 //	visible                 one writer pulls each of its messages at the slave: alone, or beside other appends
-//	link=D                  a proxy delays each direction, and allows 4 MiB in flight; async has 2,048 calls in flight,
-//	                        and steady 5,000 appends a second that do not wait for earlier answers
+//	link=D                  a proxy delays each direction, and allows 4 MiB in flight; async has 2,048 calls in
+//	                        flight, and steady 5,000 appends a second that do not wait for earlier answers
 //
 // In the floor, writers copy their bodies to a buffer and wait. One goroutine writes the buffer to each slave and to a
 // file, and releases the writers at the first answer. A slave writes the bytes to a file before it answers. The floor

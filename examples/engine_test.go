@@ -18,10 +18,12 @@ import (
 func TestEngineContinuesWhateverItsQueueHasLost(t *testing.T) {
 	long.Slow(t)
 	program, dir := build(t, "engine"), t.TempDir()
-	queueFile := filepath.Join(consumequeue.Dir(filepath.Join(dir, "consumequeue"), "words", 0), fmt.Sprintf("%020d", 0))
+	queueDir := consumequeue.Dir(filepath.Join(dir, "consumequeue"), "words", 0)
+	queueFile := filepath.Join(queueDir, fmt.Sprintf("%020d", 0))
 	zeroEntries := func(from, count int) func() {
 		return func() {
-			storetest.WriteAt(t, queueFile, int64(from*consumequeue.EntrySize), make([]byte, count*consumequeue.EntrySize))
+			zeros := make([]byte, count*consumequeue.EntrySize)
+			storetest.WriteAt(t, queueFile, int64(from*consumequeue.EntrySize), zeros)
 		}
 	}
 	var want []string

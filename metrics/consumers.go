@@ -95,26 +95,13 @@ func (h *handler) addConsumers(ctx context.Context, s *status, workers []workgro
 	if h.view != nil {
 		routes, s.Readers = h.view.Router.Routes(), new(readers)
 	}
-	unrouted := map[groupTopic]bool{}
-	for _, l := range others {
-		unrouted[groupTopic{l.Group, l.Topic}] = true
-	}
-	working := map[groupTopic]bool{}
-	for _, p := range workers {
-		working[groupTopic{p.Lag.Group, p.Lag.Topic}] = true
-	}
+	routesOf := h.routing(routes, others, workers)
 	rest := progress.TopicLag{Group: progress.Others, Topic: progress.Others}
 	for _, l := range progress.ByTopic(append(ofNode, others...), math.MaxInt) {
 		if l.Messages == 0 && strings.HasPrefix(l.Topic, retryPrefix) {
 			continue
 		}
-		var its []route
-		switch pair := (groupTopic{l.Queues[0].Group, l.Queues[0].Topic}); {
-		case unrouted[pair] && working[pair]:
-			its = []route{h.routeOfWorkers(routes, l)}
-		case routes != nil && !unrouted[pair]:
-			its = h.routesOf(routes, l.Queues)
-		}
+		its := routesOf(l)
 		if routes != nil && its != nil {
 			s.Readers.add(its[0].Role)
 		}
@@ -145,6 +132,30 @@ func (h *handler) addConsumers(ctx context.Context, s *status, workers []workgro
 	}
 	if h.view != nil && h.view.Broker != nil {
 		h.addBroadcasts(s, routes, wanted)
+	}
+}
+
+// routing returns the function that tells the routes of a group in a topic. others are the lags that came from no
+// node or broker, of which only work queues have a route.
+func (h *handler) routing(
+	routes *router.Routes, others []progress.Lag, workers []workgroups.Progress,
+) func(progress.TopicLag) []route {
+	unrouted := map[groupTopic]bool{}
+	for _, l := range others {
+		unrouted[groupTopic{l.Group, l.Topic}] = true
+	}
+	working := map[groupTopic]bool{}
+	for _, p := range workers {
+		working[groupTopic{p.Lag.Group, p.Lag.Topic}] = true
+	}
+	return func(l progress.TopicLag) []route {
+		switch pair := (groupTopic{l.Queues[0].Group, l.Queues[0].Topic}); {
+		case unrouted[pair] && working[pair]:
+			return []route{h.routeOfWorkers(routes, l)}
+		case routes != nil && !unrouted[pair]:
+			return h.routesOf(routes, l.Queues)
+		}
+		return nil
 	}
 }
 

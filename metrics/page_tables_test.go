@@ -57,7 +57,8 @@ func TestTablesShowNamesAsText(t *testing.T) {
 		{Address: markup, Node: new(""), Votes: true},
 		{Address: "c:1", Answers: true},
 	}})}
-	o := node.Options{ClientAddress: "m", Replication: replication.Options{Listen: testport.Address(t), Lease: lease, Init: true}}
+	o := node.Options{ClientAddress: "m"}
+	o.Replication = replication.Options{Listen: testport.Address(t), Lease: lease, Init: true}
 	o.Store.SegmentSize, o.Store.Retention.MaxAge = 1<<16, 72*time.Hour
 	n, err := node.Open(t.Context(), t.TempDir(), o)
 	storetest.Must(t, err)
@@ -90,7 +91,8 @@ func TestTablesShowNamesAsText(t *testing.T) {
 	await("the topics", `(?s)store keeps up to 3 d.*<td>NAME<div class="dim">keeps the oldest segment</div></td>`+
 		`<td>1</td><td>1,234</td><td>280.8 KiB</td><td>90 min, 5,000 messages in each queue</td>.*>10 more<`)
 	await("the oldest segment", `id="oldest">topic NAME keeps the oldest segment<`)
-	await("the voters", `a:1 <span class="dim">NAME<.*leads the voters.*NAME <span class="dim">arbiter<.*silent.*has no vote`)
+	await("the voters",
+		`a:1 <span class="dim">NAME<.*leads the voters.*NAME <span class="dim">arbiter<.*silent.*has no vote`)
 	if got := b.evaluate("document.images.length"); got != "0" {
 		t.Errorf("the page has %s images", got)
 	}
@@ -104,5 +106,6 @@ func TestTablesShowNamesAsText(t *testing.T) {
 		t.Errorf("the page is %s pixels wider than a phone", got)
 	}
 	b.evaluate(`(box => { box.value = "OTHER7"; box.oninput() })(document.getElementById("filter"))`)
-	await("the filtered tables", `(?s)id="jobs"><tr><td>none matches<.*id="topics"><tr><td>other7</td>(<td>[^\n]*?</td>){4}</tr></tbody>`)
+	await("the filtered tables",
+		`(?s)id="jobs"><tr><td>none matches<.*id="topics"><tr><td>other7</td>(<td>[^\n]*?</td>){4}</tr></tbody>`)
 }

@@ -48,7 +48,8 @@ func TestLoopOfConsumeReadsUntilItEnds(t *testing.T) {
 		defer stop()
 		finish := make(chan struct{})
 		ended := bubble.Waiting(t, func() error {
-			return master.Consume(ctx, node.ConsumeOptions{Topic: "orders", Group: "billing"}, func([]message.View) error {
+			o := node.ConsumeOptions{Topic: "orders", Group: "billing"}
+			return master.Consume(ctx, o, func([]message.View) error {
 				select {
 				case <-finish:
 				case <-ctx.Done():

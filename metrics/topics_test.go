@@ -49,7 +49,8 @@ func topicsOf(t testing.TB, page http.Handler, query string) topicsOfPage {
 func put(t testing.TB, s *warmlog.Store, topic string, queue int32, count, bodyBytes int) (bytes int64) {
 	t.Helper()
 	for range count {
-		placed, err := s.Append(t.Context(), &message.Message{Topic: topic, QueueID: queue, Body: make([]byte, bodyBytes)})
+		m := &message.Message{Topic: topic, QueueID: queue, Body: make([]byte, bodyBytes)}
+		placed, err := s.Append(t.Context(), m)
 		storetest.Must(t, err)
 		bytes += int64(placed.Size)
 	}
@@ -130,7 +131,9 @@ func TestCostOfAnUpdateDependsOnItsRowsAndNotOnTheTopics(t *testing.T) {
 	const count = 10_000
 	n := openWithTopics(t, count)
 	page := metrics.Handler(n.Store(), n)
-	for query, want := range map[string]string{"": "12 10000 t9999", "?rows=999": "200 10000 t9999", "?filter=T123": "11 11 t123"} {
+	for query, want := range map[string]string{
+		"": "12 10000 t9999", "?rows=999": "200 10000 t9999", "?filter=T123": "11 11 t123",
+	} {
 		got := topicsOf(t, page, query)
 		if fmt.Sprint(len(got.Rows), got.Selected, " ", got.Rows[0].Name) != want || got.All != count {
 			t.Errorf("%s: got %+v, want %s", query, got, want)
@@ -164,10 +167,12 @@ func TestPageSaysWhatKeepsTheOldestSegment(t *testing.T) {
 		change func(*testing.T, *warmlog.Store)
 	}
 	for want, c := range map[string]row{
-		"stays, because the store has no limit":  {},
-		"is within the limits of the store":      {limits: warmlog.Retention{MaxAge: time.Hour}},
-		"topic audit keeps the oldest segment":   {change: trimOrders},
-		"group late has 1 unread messages of au": {limits: warmlog.Retention{MaxBytes: 1 << 16, KeepUnread: true, Readers: unread}},
+		"stays, because the store has no limit": {},
+		"is within the limits of the store":     {limits: warmlog.Retention{MaxAge: time.Hour}},
+		"topic audit keeps the oldest segment":  {change: trimOrders},
+		"group late has 1 unread messages of au": {
+			limits: warmlog.Retention{MaxBytes: 1 << 16, KeepUnread: true, Readers: unread},
+		},
 	} {
 		s := storetest.Create(t, t.TempDir(), warmlog.Options{Retention: c.limits})
 		put(t, s, "audit", 0, 1, 1)

@@ -66,8 +66,9 @@ func parseMessage(m *message.Message, line []byte) error {
 		return errJournal
 	case isCopy && given != "" && m.Topic != given:
 		// The user wants to move the message, as for a dead letter. Taking the flag for a default would double it.
-		return fmt.Errorf("%w: cat has printed the line for topic %.300q, but --topic is %q; to put its message there, "+
-			"pass the lines through %s; to keep its topic, omit --topic", message.ErrInvalid, m.Topic, given, dropTopic)
+		return fmt.Errorf("%w: cat has printed the line for topic %.300q, but --topic is %q; "+
+			"to put its message there, pass the lines through %s; to keep its topic, omit --topic",
+			message.ErrInvalid, m.Topic, given, dropTopic)
 	case l.BodyLen > 0 && l.Body == nil && l.BodyBase64 == nil:
 		return fmt.Errorf("%w: the line has bodyLen but no body; print it with cat --body", message.ErrInvalid)
 	}

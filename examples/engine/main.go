@@ -1,5 +1,5 @@
 // Command engine builds a log with one queue from the packages commitlog, consumequeue, pagecache and getmessage,
-// without a store. It appends its arguments as messages, and then pulls all messages. docs/engine.md explains the steps.
+// without a store. It appends its arguments as messages, and then pulls all messages. docs/engine.md has the steps.
 //
 //	go run ./examples/engine /tmp/warmlog-engine one two
 //

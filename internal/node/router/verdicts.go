@@ -197,7 +197,7 @@ func (v *verdicts) renewReport() {
 			}
 			switch reason := n.reason(); {
 			case until <= now && reason.effect() != masterSends:
-			case until <= now || reason == Resident || reason == WithinThreshold || reason == Popped || reason == Consumes:
+			case until <= now, reason == Resident, reason == WithinThreshold, reason == Popped, reason == Consumes:
 				others = appendBounded(others, n)
 			default:
 				urgent = appendBounded(urgent, n)
