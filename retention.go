@@ -101,8 +101,8 @@ type Retention struct {
 	// and deletes nothing if the older half of the log has them. It notices the other causes only after it has deleted
 	// 1 % of the disk, and at least one segment, in vain. It then tries single segments, with growing pauses.
 	//
-	// If only leases, acknowledgements, commits and trims exceed the limit, segments with unread messages stay until a
-	// producer appends or is refused: see [KeptUnread].
+	// If only receipts, acknowledgements, commits and trims exceed the limit, segments with unread messages stay until
+	// a producer appends or is refused: see [KeptUnread].
 	DeleteAbove int
 	// RefuseAbove refuses appends with [ErrNoSpace] while a file system of the store is fuller than this
 	// percentage. 0: never.

@@ -148,7 +148,7 @@ func describeRestore(head archived.Published, others []archived.Published) *Rest
 		later + "; new messages get their queue offsets",
 		"the trims, deletions, commits and changes of topics and groups since the last upload",
 		"timers, delayed messages and open transactions that were waiting",
-		"the leases and acknowledgements of work queues and pops, which deliver messages again",
+		"the receipts and acknowledgements of work queues and pops, which deliver messages again",
 		"users, and settings that were changed at run time",
 		"the unique keys of deduplication, and the key index",
 	}

@@ -55,8 +55,9 @@
 // # Corruption
 //
 // If a record of the journal is corrupt, timers and work queues pause while an absent node may have it intact: see
-// docs/backup.md#corruption. If no node has it, the master rebuilds the state from the other records, and sets
-// [warmlog.WorkLost]. The effect depends on the record:
+// docs/backup.md#corruption. Workers then get no messages, and changes fail with replication.ErrTooFew. If no node has
+// the record, the master rebuilds the state from the others, and sets [warmlog.WorkLost]. The effect depends on the
+// record:
 //
 //   - If it has marked a message as delivered or cancelled, the message is delivered, perhaps for the second time.
 //   - If it is the waiting message itself, that message is lost, unless the log has an earlier copy. The same holds for

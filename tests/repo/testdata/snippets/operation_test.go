@@ -34,7 +34,7 @@ var (
 
 // newProcess sets the variables for a process on the next machine: 10.0.0.1, 10.0.0.2 and so on.
 func newProcess(number int) {
-	machine, host, dir, isFirstStart = bubble.NewMachine(t), fmt.Sprint("10.0.0.", number), t.TempDir(), number == 1
+	machine, host, dir, hasInitFlag = bubble.NewMachine(t), fmt.Sprint("10.0.0.", number), t.TempDir(), number == 1
 }
 
 // inThreeProcesses starts three nodes, and waits until the first one is their master, and the others are in sync.
@@ -68,8 +68,8 @@ func openThree() {
 	inThreeProcesses(func() {
 		o, voter := nodeOptions, startVoter()
 		o.ClientAddress, o.Replication.Listen = host+":8080", host+":10912"
-		o.Replication.Lease, o.Replication.Init, o.Replication.Acks = voter, isFirstStart, 1
-		if mustOpen(openNode(ctx, dir, o)); isFirstStart {
+		o.Replication.Lease, o.Replication.Init, o.Replication.Acks = voter, hasInitFlag, 1
+		if mustOpen(openNode(ctx, dir, o)); hasInitFlag {
 			lease = voter
 		}
 	})
@@ -156,9 +156,9 @@ func openBackup() *warmlog.Store {
 	return mustOpen(warmlog.Open(backupDir, warmlog.Options{ReadOnly: true}))
 }
 
-func deleteAfterBackup() {
+func trimAfterBackup() {
 	check(n.Store().Snapshot(ctx, backupDir))
-	check(n.DeleteTopic(ctx, "orders"))
+	check(n.Trim(ctx, "orders", 0, 4))
 }
 
 func archiveStore() {

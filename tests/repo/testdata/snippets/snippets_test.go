@@ -53,7 +53,7 @@ var (
 	dir string          // empty
 	// These are for the pages on operation: see operation_test.go.
 	backupDir, host string
-	isFirstStart    bool
+	hasInitFlag     bool
 	lease           *raftlease.Lease
 	nodeOptions     node.Options
 	voterOptions    raftlease.Options
@@ -99,7 +99,7 @@ var details = map[string]detail{
 	`n.Lags(`:             {prepare: commitBilling, output: "master accepts messages [] []\nbilling orders 0 3\n"},
 	`n.Reset(`:            {prepare: commitBilling, verify: func() { hasOffset(0) }},
 	`.Snapshot(`:          {verify: func() { hasEnd(openBackup(), "orders", 10) }},
-	`backup.Messages(`:    {prepare: deleteAfterBackup, verify: func() { hasEnd(n.Store(), "orders", 10) }},
+	`backup.Messages(`:    {prepare: trimAfterBackup, verify: func() { hasEnd(n.Store(), "orders", 14) }},
 	`RestoreArchive(`:     {prepare: archiveStore},
 	`offline.Verify(`:     {prepare: corruptRecord},
 	`offline.Repair(`:     {prepare: func() { check(store.Snapshot(ctx, dir)) }},
