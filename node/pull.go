@@ -72,7 +72,7 @@ type PullResult struct {
 	// Lost is the number of messages that this result passes, and that the consumer will never get. With Moved,
 	// retention has deleted them, and they lie directly below NextOffset. Deleted messages that the group has already
 	// committed do not count. Otherwise they are among the records, and the Corrupt of the batch lists those that are
-	// corrupt. A new group that a slave moves to its first message counts from 0.
+	// corrupt. A new group that begins at a slave, or is moved by one to its first message, may count from 0.
 	Lost int64 `json:"lost,omitempty"`
 	// From is the node that has answered. Commit there.
 	From Member `json:"from"`

@@ -291,7 +291,9 @@ func (w *workQueue) checkInvisible(p *process, job placed, lease group.Lease) {
 		receipt.Time = receipt.Add(-ackWait)
 	}
 	w.invisible[job], w.receipts = receipt, append(w.receipts, jobStep{receipt, w.records[job]})
-	if left := ackWait - time.Since(former.Time); left > latency && !w.hasClockJumped(former) && w.mustKnow(p, former) {
+	// A call that waits can return after a later one. Its own receipt is then the one that has ended early.
+	hasJumped := w.hasClockJumped(former) || receipt.Before(former.Time) && w.hasClockJumped(receipt)
+	if left := ackWait - time.Since(former.Time); left > latency && !hasJumped && w.mustKnow(p, former) {
 		w.fail("invisible", "%s gives %s to %s again, %v early", p.name, job.id, w.group, left)
 	}
 }

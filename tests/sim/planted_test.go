@@ -72,6 +72,8 @@ var otherBugs = []planted.Bug{
 		"c.install(c.adopted)", `if planted("snapshot-ignored") { c.at = c.adopted.at } else { c.install(c.adopted) }`),
 	bug("messages-return", "internal/node/catalog/change.go",
 		"if isRaised &&", `if isRaised && !planted("messages-return") &&`),
+	bug("page-counts-removed", "metrics/topics.go",
+		"t.Queues++", `t.Queues++; if planted("page-counts-removed") { r.from = 0 }`),
 	bug("shared-record-unwritten", "schedule/journal/staged.go",
 		"s.head, nil, st.changes); err != nil {",
 		`s.head, nil, map[bool][]Change{false: st.changes}[planted("shared-record-unwritten")]); err != nil {`),

@@ -47,7 +47,7 @@ func (t *topic) pullers(group string) *reader {
 
 func (t *topic) pullersWith(group string, h habits) *reader {
 	g := t.withOffsets(group, false)
-	g.lacksMarks = !h.hasMarks
+	g.lacksMarks, g.joinsLate = !h.hasMarks, h.isNew
 	for queue := range t.queues {
 		c := &puller{reader: g, habits: h, queue: queue}
 		c.restart()

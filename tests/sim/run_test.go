@@ -103,6 +103,9 @@ func newRun(seed uint64) *run {
 	if usesCache(seed) {
 		r.config = r.withCache()
 	}
+	if watchesPage(seed) {
+		r.features = append(r.features, feature{name: "status-page", add: addStatusPage})
+	}
 	if r.hasLease() && r.nodes == 3 && seed%votersEvery == 0 && !isOmitted("voters") {
 		r.hasVoters, r.ttl = true, votersTTL
 	}
