@@ -42,13 +42,13 @@ var (
 	// Remedy: Start the other nodes, and read their logs.
 	NotAccepting = Kind{"not-accepting", "this master accepts no messages", restartPatience}
 
-	// SlaveAbsent: a slave that this master knows does not follow it. The group still works, with one copy less. If it
-	// does not, the master also has "not-accepting".
+	// SlaveAbsent: a slave that this master knows does not follow it. The replication group still works, with one copy
+	// less. If it does not, the master also has "not-accepting".
 	// Remedy: Start the slave, or remove it: see docs/replication.md#moving-and-removing-nodes.
 	SlaveAbsent = Kind{"slave-absent", "a slave does not follow this master", 3 * restartPatience}
 
-	// SingleCopy: the group has several nodes, but no slave is in sync, and this master waits for none. The messages
-	// that it acknowledges now are lost with its disk.
+	// SingleCopy: the replication group has several nodes, but no slave is in sync, and this master waits for none. The
+	// messages that it acknowledges now are lost with its disk.
 	// Remedy: Start the slaves and check that they reach the master's --ha, or remove them. To refuse messages instead,
 	// set --in-sync (Options.Acks) to 1. See docs/replication.md#when-a-message-is-acknowledged.
 	SingleCopy = Kind{"single-copy", "acknowledged messages have a single copy", restartPatience}
