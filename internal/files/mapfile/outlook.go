@@ -47,6 +47,18 @@ func (m *File) absentPages(from, to int64) (absent int64, asked bool) {
 	return max(pages-int64(s.value()), 0), asked
 }
 
+// wereAbsent reports whether the blocks of a range had no resident page before the drop-behind reads of the moment. The
+// pages that are resident now then belong to those reads. In a partly resident block, the counts cannot tell.
+func (m *File) wereAbsent(off, n int64) bool {
+	for at := off &^ (blockSize - 1); at < off+n; at += blockSize {
+		to := min(at+blockSize, m.size)
+		if absent, _ := m.absentPages(at, to); absent < countPages(at, to) {
+			return false
+		}
+	}
+	return true
+}
+
 // countBlocks counts the pages of the blocks of a range, before a drop-behind read adds its own.
 func (m *File) countBlocks(off, n int64) {
 	for at := off &^ (blockSize - 1); at < min(off+n, m.size); at += blockSize {

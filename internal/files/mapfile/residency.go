@@ -269,7 +269,11 @@ func (m *File) queryPages(off, n int64, now uint32, written bool) pagecache.Answ
 	for _, run := range runs {
 		a.Resident += countPages(max(run[0], off), min(run[1], off+n))
 	}
-	if before || sum != again || written && a.Resident < a.Pages { // the resident pages are about to go, too
+	reading := before || sum != again
+	if reading && a.Resident > 0 && m.wereAbsent(off, n) {
+		a.Resident = 0
+	}
+	if reading || written && a.Resident < a.Pages { // the resident pages are about to go, too
 		return a
 	}
 	if a.Resident == a.Pages {

@@ -272,6 +272,27 @@ func TestOutlookIgnoresPagesOfDropBehindReads(t *testing.T) {
 	}
 }
 
+// The read-ahead of a consumer loads its later records. They are no sign that it has nearly reached resident ones.
+func TestQueryDoesNotCountPagesOfDropBehindReadsInABacklog(t *testing.T) {
+	withFileOfSize(t, 2*blockSize, func(t *testing.T, f *File, _ *pagecache.Prober, step func()) {
+		lock(t, f, blockSize)
+		if _, err := f.ReadCold(make([]byte, f.Size()), 0, false); err != nil {
+			t.Fatal(err)
+		}
+		f.countColdRead(0, f.Size(), 1) // as if that read went on
+		lock(t, f, f.Size())
+		for range maxAge {
+			step()
+		}
+		if a := f.Query(blockSize+pageSize, 1); a.Pages != 1 || a.Resident != 0 {
+			t.Errorf("a page that the read has loaded: %+v", a)
+		}
+		if a := f.Query(pageSize, 1); a.Pages != 1 || a.Resident != 1 {
+			t.Errorf("a page that was resident before: %+v", a)
+		}
+	})
+}
+
 func TestQueryDoesNotCountPagesBeingRead(t *testing.T) {
 	early := 0
 	for range 20 {
