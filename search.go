@@ -40,10 +40,6 @@ type KeyResult struct {
 	// Corrupt lists corrupt index files, in whose place the search has read the log. It also lists records that may
 	// have the key, but are too corrupt to tell.
 	Corrupt []*message.CorruptionError
-	// Damaged is the same list as Corrupt.
-	//
-	// Deprecated: Use Corrupt.
-	Damaged []*message.CorruptionError
 }
 
 // FindByKey searches for messages by key. Each result was compared with the record's own topic, keys and store time.
@@ -113,7 +109,6 @@ func (s *Store) findByKey(ctx context.Context, q KeyQuery) (*KeyResult, error) {
 		result.More, result.Unsearched = true, true
 	}
 	result.Corrupt = append(known.Corrupt, records.corrupt...)
-	result.fillDeprecated()
 	return result, nil
 }
 

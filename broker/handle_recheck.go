@@ -5,8 +5,8 @@ import (
 
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/schedule/journal"
 )
 
 // recheck handles RESUME_CHECK_HALF_MESSAGE: the master asks the producers again about an abandoned transaction.

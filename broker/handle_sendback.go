@@ -10,10 +10,10 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/broker/config"
+	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
-	"github.com/warmlog/warmlog/schedule/journal"
 )
 
 // sendBack handles CONSUMER_SEND_MSG_BACK: a consumer could not process a message. The message is delayed and stored

@@ -12,9 +12,9 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule"
-	"github.com/warmlog/warmlog/schedule/journal"
 )
 
 // maxTimerValue is beyond all accepted delays and times, and does not overflow in ms.

@@ -14,10 +14,10 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/traffic"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule"
-	"github.com/warmlog/warmlog/schedule/journal"
 )
 
 // limits has the shares of the tables that do not know their clients: see package quota.

@@ -2,9 +2,9 @@ package broker
 
 import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
+	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/schedule/journal"
 )
 
 // The broker appends a message again when it delivers, commits, retries or gives it up. These copies have more

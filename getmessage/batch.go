@@ -40,11 +40,6 @@ type Batch struct {
 	// propertyBytes is the size of the last record's properties. It predicts where the topics of the next ones are.
 	propertyBytes int64
 	marks
-
-	// Damaged is the same list as Corrupt.
-	//
-	// Deprecated: Use Corrupt.
-	Damaged []*message.CorruptionError
 }
 
 // marks implements generation.Batch.
@@ -113,7 +108,6 @@ func (b *Batch) reset() {
 	b.released = false
 	b.MinOffset, b.MaxOffset, b.Bytes, b.Lost = 0, 0, 0, 0
 	b.Corrupt = b.Corrupt[:0]
-	b.resetDeprecated()
 }
 
 // Guard calls read, which reads records of a batch. If a page cannot be read, because its file was truncated

@@ -87,7 +87,6 @@ func (s *scan) corrupt(ctx context.Context, e consumequeue.Entry, off int64, reb
 		s.use(e)
 	}
 	s.b.Corrupt = append(s.b.Corrupt, corruption)
-	s.b.fillDeprecated()
 	s.skipped(MessageWasRemoving)
 	return false, nil
 }

@@ -229,7 +229,6 @@ func (s *scan) readExpired(ctx context.Context, off int64) error {
 		return run.Corrupt
 	case run.Corrupt != nil:
 		b.Status, b.NextOffset, b.Corrupt = MessageWasRemoving, run.Next, append(b.Corrupt, run.Corrupt)
-		b.fillDeprecated()
 	default:
 		b.Status = NoMatchedMessage
 		if s.addFetched(run, off); len(b.records) > 0 {

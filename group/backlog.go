@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/warmlog/warmlog/internal/base/private"
-	"github.com/warmlog/warmlog/schedule/journal"
+	"github.com/warmlog/warmlog/internal/node/journal"
 )
 
 // Backlog returns the number of unacknowledged messages of a queue, and an offset below which there are none. It waits

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/base/private"
+	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/store/work"
-	"github.com/warmlog/warmlog/schedule/journal"
 )
 
 // takeFront takes messages of the group's first segment if the disk is full, and reports whether it has. Only those of

@@ -65,6 +65,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/files/turns"
+	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/node/waitline"
 	"github.com/warmlog/warmlog/internal/node/workgroups"
 	"github.com/warmlog/warmlog/internal/store/history"
@@ -74,7 +75,6 @@ import (
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/schedule"
-	"github.com/warmlog/warmlog/schedule/journal"
 )
 
 // Options configure a group. They are not stored. The zero value of each field selects its default.

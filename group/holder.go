@@ -11,7 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/node/holders"
-	"github.com/warmlog/warmlog/schedule/journal"
+	"github.com/warmlog/warmlog/internal/node/journal"
 )
 
 // The row of a receipt has no room for the name of its holder. So the token is a hash of that name, and a table of the

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/base/private"
-	"github.com/warmlog/warmlog/schedule/journal"
+	"github.com/warmlog/warmlog/internal/node/journal"
 )
 
 // pendingPage is the number of receipts that Pending copies while it holds the journal's lock.

@@ -13,10 +13,10 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
-	"github.com/warmlog/warmlog/schedule/journal"
 )
 
 func (n *node) pending(from int64) (all []group.Lease) {

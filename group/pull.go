@@ -11,8 +11,8 @@ import (
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/files/turns"
+	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/store/parts"
-	"github.com/warmlog/warmlog/schedule/journal"
 )
 
 // queueList has the queues of Options.Topics. It saves a busy group from listing them in each call.

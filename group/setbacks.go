@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/base/private"
-	"github.com/warmlog/warmlog/schedule/journal"
+	"github.com/warmlog/warmlog/internal/node/journal"
 )
 
 // Retention.TrimConsumed must learn of each group that is new or goes back: see retention.Fence.

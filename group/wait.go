@@ -9,9 +9,9 @@ import (
 
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/private"
+	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/node/waitline"
 	"github.com/warmlog/warmlog/internal/store/parts"
-	"github.com/warmlog/warmlog/schedule/journal"
 )
 
 // maxSleep is the time after which a waiting call notices a new queue, or a step of the clock.

@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog"
 	workqueue "github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
@@ -18,7 +19,6 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule"
-	"github.com/warmlog/warmlog/schedule/journal"
 )
 
 // queueState is what a node says about the first queue of the topic.

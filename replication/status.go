@@ -81,11 +81,6 @@ type Slave struct {
 	// behind.
 	Complete bool `json:"complete"`
 	Eligible bool `json:"eligible"`
-	// InSync is set if the slave is connected and at most Options.MaxBehind bytes behind. Unlike Eligible it is also
-	// set for slaves that use RocketMQ's protocol, which never count for Options.Acks.
-	//
-	// Deprecated: Use Eligible, or Connected and Behind.
-	InSync bool `json:"inSync"`
 }
 
 // Link is the state of a connection, or the reason why there is none.
@@ -120,7 +115,6 @@ func (n *Node) Status() Status {
 		s.Role = "master"
 		s.Loss = n.driver.view().Loss
 		n.master.status(&s)
-		s.fillDeprecated(n.o.MaxBehind)
 		return s
 	}
 	last := n.following.Load()

@@ -18,10 +18,6 @@ type Broker struct {
 	// ReturnBelow is how many unread bytes a consumer at a slave may have left when it returns to the master: see
 	// [Steady]. 0: 1 MiB. RocketMQ4 and RocketMQ5 ignore it.
 	ReturnBelow int64
-	// Little is the value of ReturnBelow if that is 0.
-	//
-	// Deprecated: Use ReturnBelow.
-	Little int64
 }
 
 // Group has the brokers that a consumer group reads from. RocketMQ's defaults are 0 and 1.

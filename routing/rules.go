@@ -65,10 +65,6 @@ type Peer struct {
 	ReturnBelow int64
 	Zone        string // empty: unknown
 
-	// From, Holds and Little are the values of Start, End and ReturnBelow where these are 0.
-	//
-	// Deprecated: Use Start, End and ReturnBelow.
-	From, Holds, Little int64
 }
 
 // Reader identifies the consumer that pulls, and its queue. With [Share], equal readers get the same slave. Leave
@@ -109,8 +105,6 @@ func (r Rules) Answer(b Broker, g Group, p Pull, reader Reader, peers []Peer) An
 		return RocketMQ5(b, g, p)
 	}
 	g.BrokerID = MasterID
-	b.moveDeprecated()
-	peers = movedDeprecated(peers)
 	if b.ReturnBelow == 0 {
 		b.ReturnBelow = 1 << 20
 	}

@@ -6,8 +6,8 @@ import (
 	"strconv"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/store/parts"
-	"github.com/warmlog/warmlog/schedule/journal"
 )
 
 // awaitOriginal returns the result of [Scheduler.Append] for a message whose unique key is taken. unconfirmed is the

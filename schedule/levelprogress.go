@@ -7,9 +7,9 @@ import (
 	"strconv"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/schedule/journal"
 )
 
 // resume finds the next offset of a level and its first copy. It returns the end of its queue.

@@ -13,12 +13,12 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule"
-	"github.com/warmlog/warmlog/schedule/journal"
 )
 
 var smallLog = warmlog.Options{Retention: warmlog.Retention{MaxBytes: 256 << 10}}

@@ -54,7 +54,7 @@ var plantedBugs = []plantedBug{
 			`,
 	}},
 	{name: "save a cursor without its leases", seed: 222, needsDisk: true, edit: planted.Edit{
-		File: "schedule/journal/save.go",
+		File: "internal/node/journal/save.go",
 		Old:  "steps := s.planRows(cursors.as(Leases))\n",
 		New: `steps := s.planRows(cursors.as(Leases))
 			if planted("save a cursor without its leases") {

@@ -41,9 +41,9 @@ var folders = map[floor][]string{
 	files: {
 		"internal/files", "archive", "commitlog", "consumequeue", "getmessage", "message", "pagecache", "progress",
 	},
-	store:    {"internal/store", ".", "offline", "keyindex"},
+	store:    {"internal/store", ".", "offline"},
 	node:     {"internal/node", "node", "replication", "routing", "schedule", "group", "metrics"},
-	broker:   {"internal/broker", "broker", "remoting", "nameservice"},
+	broker:   {"internal/broker", "broker"},
 	programs: {"cmd", "examples", "warmlogtest", "watermill"},
 	tests:    {"internal/testing", "tests", "bench", "fuzz"},
 }

@@ -19,10 +19,6 @@ type signature struct {
 
 func isInternal(path string) bool { return slices.Contains(strings.Split(path, "/"), "internal") }
 
-func isDeprecated(doc *ast.CommentGroup) bool {
-	return strings.Contains(doc.Text(), "\n\nDeprecated: ")
-}
-
 // signatures returns what a source exports. A type that is declared as an internal one is left out: it gives users a
 // name for that.
 func (s source) signatures() (all []signature) {
@@ -40,8 +36,6 @@ func (s source) signatures() (all []signature) {
 				add(n.Doc, n.Type, n.Name)
 			}
 			return false
-		case *ast.GenDecl:
-			return !isDeprecated(n.Doc)
 		case *ast.ValueSpec:
 			add(n.Doc, n.Type, n.Names...)
 			return false
@@ -50,7 +44,7 @@ func (s source) signatures() (all []signature) {
 				add(n.Doc, function, n.Name)
 				return false
 			}
-			return n.Name.IsExported() && !isDeprecated(n.Doc)
+			return n.Name.IsExported()
 		case *ast.Field: // of a struct or an interface
 			if n.Names == nil {
 				all = append(all, signature{"an embedded field", n.Doc, n.Type})
@@ -72,7 +66,7 @@ func receiverName(receiver *ast.FieldList) *ast.Ident {
 	return nil
 }
 
-// internalSignatures returns the exported names of a public package that users cannot use, unless they are deprecated.
+// internalSignatures returns the exported names of a public package that users cannot use.
 func (s source) internalSignatures() (all []string) {
 	if own, _ := floorOf(s.path); isInternal(s.path) || s.Name.Name == "main" || own == tests {
 		return nil
@@ -82,7 +76,7 @@ func (s source) internalSignatures() (all []string) {
 		internal[localName(spec)] = isInternal(importPath(spec))
 	}
 	for _, one := range s.signatures() {
-		if one.typ == nil || isDeprecated(one.doc) {
+		if one.typ == nil {
 			continue
 		}
 		if strings.Contains(strings.Join(strings.Fields(one.doc.Text()), " "), "of this module") {
@@ -102,7 +96,7 @@ func (s source) internalSignatures() (all []string) {
 func TestExportedSignaturesHaveNoInternalTypes(t *testing.T) {
 	for _, s := range readSources(t, os.DirFS(".")) {
 		for _, found := range s.internalSignatures() {
-			t.Errorf("%s: offer it through package internal/base/private", found)
+			t.Errorf("%s: move it to an internal package, or behind parts.Of", found)
 		}
 	}
 }
@@ -118,7 +112,6 @@ func TestInternalTypesInSignaturesAreFound(t *testing.T) {
 		{"node/a.go", "type T func(w.Class)", "T has the type w.Class"},
 		{"node/a.go", "var V w.Class", "V has the type w.Class"},
 		{"node/a.go", "// F is for the packages of\n// this module.\nfunc F() {}", "F is for this module alone"},
-		{"node/a.go", "// F is old.\n//\n// Deprecated: Use G.\nfunc F(w.Class) {}", ""},
 		{"node/a.go", "func F() { var V w.Class }; func f(w.Class) {}; func (t) M(w.Class) {}", ""},
 		{"node/a.go", "type T struct{ a w.Class }; type t struct{ A w.Class }; type A = w.Class", ""},
 		{"broker/internal/pop/a.go", "func F(w.Class) {}", ""},

@@ -16,11 +16,11 @@ var sourceBugs = []planted.Bug{
 		"now.Sub(e.seen) <= forgetAfter:", `now.Sub(e.seen) <= forgetAfter || planted("slave-awaited-for-good"):`),
 	{Name: "journal-goes-on", Test: "TestSeeds", Program: "tests/sim", Edits: []planted.Edit{
 		{
-			File: "schedule/journal/pause.go", Old: "if mayLackEnd || r.needsSnapshot && j.awaitsNode() {",
+			File: "internal/node/journal/pause.go", Old: "if mayLackEnd || r.needsSnapshot && j.awaitsNode() {",
 			New: `if (mayLackEnd || r.needsSnapshot && j.awaitsNode()) && !planted("journal-goes-on") {`,
 		},
 		{
-			File: "schedule/journal/attachment.go", Old: "if errors.Is(cause, parts.ErrAwaited) {",
+			File: "internal/node/journal/attachment.go", Old: "if errors.Is(cause, parts.ErrAwaited) {",
 			New: `if errors.Is(cause, parts.ErrAwaited) && !planted("journal-goes-on") {`,
 		},
 	}},

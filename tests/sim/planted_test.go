@@ -29,7 +29,7 @@ var otherBugs = []planted.Bug{
 		"return free < bytes, err", `return free < bytes && !planted("only-segment-stays"), err`),
 	bug("slave-overtaken", "replication/retention.go",
 		"if !n.leading.Load() {", `if !n.leading.Load() || planted("slave-overtaken") {`),
-	bug("second-step-unnoticed", "schedule/journal/clock.go",
+	bug("second-step-unnoticed", "internal/node/journal/clock.go",
 		"s.clock.newest = max(s.clock.newest, newest) //",
 		`if !planted("second-step-unnoticed") { s.clock.newest = max(s.clock.newest, newest) } //`),
 	{Name: "waits-for-leaver", Test: "TestSeeds", Program: "tests/sim", Edits: []planted.Edit{
@@ -74,7 +74,7 @@ var otherBugs = []planted.Bug{
 		"if isRaised &&", `if isRaised && !planted("messages-return") &&`),
 	bug("page-counts-removed", "metrics/topics.go",
 		"t.Queues++", `t.Queues++; if planted("page-counts-removed") { r.from = 0 }`),
-	bug("shared-record-unwritten", "schedule/journal/staged.go",
+	bug("shared-record-unwritten", "internal/node/journal/staged.go",
 		"s.head, nil, st.changes); err != nil {",
 		`s.head, nil, map[bool][]Change{false: st.changes}[planted("shared-record-unwritten")]); err != nil {`),
 }

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/offline"
-	"github.com/warmlog/warmlog/schedule/journal"
 )
 
 // goalLimit is the time that a group without faults has for each step towards its goals.

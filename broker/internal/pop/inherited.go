@@ -7,7 +7,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/internal/broker/takeover"
-	"github.com/warmlog/warmlog/schedule/journal"
+	"github.com/warmlog/warmlog/internal/node/journal"
 )
 
 // RocketMQ moves a message whose invisible time has ended to a retry topic of its group and topic. This broker never

@@ -7,9 +7,9 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/base/private"
+	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/store/work"
-	"github.com/warmlog/warmlog/schedule/journal"
 )
 
 // Start says where a group without progress begins.

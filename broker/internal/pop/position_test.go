@@ -4,9 +4,9 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/progress"
-	"github.com/warmlog/warmlog/schedule/journal"
 )
 
 // Without saved progress, a group has no lag after a kill.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/schedule/journal"
+	"github.com/warmlog/warmlog/internal/node/journal"
 )
 
 func TestHeaderReportsItsFirstBadField(t *testing.T) {

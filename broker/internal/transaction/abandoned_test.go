@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/internal/protocol"
+	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/schedule/journal"
 )
 
 var oneCheck = Settings{Timeout: time.Second, CheckInterval: time.Second, MaxChecks: 1}

@@ -12,9 +12,9 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/internal/base/private"
+	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/schedule/journal"
 )
 
 // copies has the open transactions whose half messages were appended again. ID and Value are the physical offset of

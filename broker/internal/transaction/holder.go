@@ -8,8 +8,8 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/internal/base/private"
+	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/store/work"
-	"github.com/warmlog/warmlog/schedule/journal"
 )
 
 // The tables of leaseGroup, as package group defines them. A copy replaces an original in one write, which that package

@@ -8,7 +8,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/internal/quota"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/schedule/journal"
+	"github.com/warmlog/warmlog/internal/node/journal"
 )
 
 // place has the queue offset and the physical offset of an original half message.

@@ -9,9 +9,9 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/quota"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/base/private"
+	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/schedule/journal"
 )
 
 // Recheck opens an abandoned transaction again, with all its checks. named is its message in protocol.AbandonedTopic,

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/internal/protocol"
+	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/schedule/journal"
 )
 
 // recheck opens the transaction of the message at a queue offset again.

@@ -2,7 +2,7 @@ package takeover
 
 import (
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/schedule/journal"
+	"github.com/warmlog/warmlog/internal/node/journal"
 )
 
 // progressKey names the table with the progress of imports. Like that of delay levels it keeps no segment, because its

@@ -12,9 +12,9 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
-	"github.com/warmlog/warmlog/schedule/journal"
 )
 
 const (

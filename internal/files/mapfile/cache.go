@@ -135,8 +135,6 @@ type Slot struct {
 	mu     sync.Mutex // held while the file is opened
 	closed bool       // guarded by mu
 	reads  int        // while the file was not open; guarded by mu
-
-	value atomic.Pointer[slotValue] // see SetValue
 }
 
 // Slot returns a slot for the first size bytes of a file.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/store/parts"
-	"github.com/warmlog/warmlog/schedule/journal"
 )
 
 // Deletion returns the changes that delete the state of a group in some topics, or in all if there are none.

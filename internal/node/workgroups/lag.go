@@ -10,10 +10,10 @@ import (
 	"slices"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/progress"
-	"github.com/warmlog/warmlog/schedule/journal"
 )
 
 // DeletedBelow returns the physical offset below which the messages of a queue are deleted, or 0. The Generation of the
