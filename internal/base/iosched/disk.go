@@ -4,7 +4,10 @@ import (
 	"context"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"golang.org/x/time/rate"
 )
 
 const (
@@ -37,7 +40,7 @@ const (
 // Disk schedules the background I/O of one store. Its methods may be called concurrently. The zero value is ready for
 // use, and a nil Disk runs everything at once.
 type Disk struct {
-	limit rateLimit
+	limit atomic.Pointer[rate.Limiter]
 	line  Line // of callers that need a part of a turn; only the first one waits in admit
 
 	mu      sync.Mutex
@@ -149,7 +152,7 @@ func (d *Disk) Transfer(ctx context.Context, work Work, n int64, piece func(from
 	for from := int64(0); from < n; {
 		size, err := min(n-from, unpacedPiece), ctx.Err()
 		if err == nil && d.IsLimited() {
-			size, err = d.limit.take(ctx, size)
+			size, err = d.awaitLimit(ctx, size)
 		}
 		if err != nil {
 			return err

@@ -2,9 +2,9 @@ package iosched
 
 import (
 	"context"
-	"sync"
-	"sync/atomic"
 	"time"
+
+	"golang.org/x/time/rate"
 
 	"github.com/warmlog/warmlog/internal/base/wake"
 )
@@ -15,34 +15,27 @@ const (
 	pageSize  = 4 << 10
 )
 
-// rateLimit spreads bytes evenly over time.
-type rateLimit struct {
-	perSecond atomic.Int64
-
-	mu   sync.Mutex
-	free time.Time // when the next bytes may be transferred
+// SetRateLimit limits all transfers to bytes per second. 0 is no limit.
+func (d *Disk) SetRateLimit(bytesPerSecond int64) {
+	if bytesPerSecond <= 0 {
+		d.limit.Store(nil)
+		return
+	}
+	pages := max(int(float64(bytesPerSecond)*limitTime.Seconds())/pageSize, 1)
+	d.limit.Store(rate.NewLimiter(rate.Limit(bytesPerSecond), pages*pageSize))
 }
 
-// SetRateLimit limits all transfers to bytes per second. 0 is no limit.
-func (d *Disk) SetRateLimit(bytesPerSecond int64) { d.limit.perSecond.Store(bytesPerSecond) }
-
 // IsLimited reports whether there is a rate limit.
-func (d *Disk) IsLimited() bool { return d != nil && d.limit.perSecond.Load() > 0 }
+func (d *Disk) IsLimited() bool { return d != nil && d.limit.Load() != nil }
 
-// take waits until a piece of up to n bytes is within the limit, and returns its size.
-func (l *rateLimit) take(ctx context.Context, n int64) (int64, error) {
-	perSecond := float64(l.perSecond.Load())
-	if perSecond <= 0 {
+// awaitLimit waits until a piece of up to n bytes is within the rate limit, and returns its size.
+func (d *Disk) awaitLimit(ctx context.Context, n int64) (int64, error) {
+	limit := d.limit.Load()
+	if limit == nil {
 		return n, nil
 	}
-	n = min(n, max(int64(perSecond*limitTime.Seconds())/pageSize, 1)*pageSize)
-	l.mu.Lock()
-	due := l.free
-	if earliest := time.Now().Add(-limitTime); due.Before(earliest) {
-		due = earliest
-	}
-	l.free = due.Add(time.Duration(float64(n) / perSecond * float64(time.Second)))
-	l.mu.Unlock()
-	wake.Pause(ctx, time.Until(due))
+	n = min(n, int64(limit.Burst()))
+	// WaitN would fail before the deadline of ctx, with an error that callers take for one of the disk.
+	wake.Pause(ctx, limit.ReserveN(time.Now(), int(n)).Delay())
 	return n, ctx.Err()
 }

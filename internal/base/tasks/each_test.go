@@ -24,7 +24,7 @@ func TestEachKeepsItsWidth(t *testing.T) {
 
 func TestEachBeginsNoCallAfterAnError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		slow, quick := errors.New("slow"), errors.New("quick")
+		began, slow, quick := time.Now(), errors.New("slow"), errors.New("quick")
 		err := Each(10, 2, func(i int) error {
 			switch i {
 			case 0:
@@ -36,8 +36,8 @@ func TestEachBeginsNoCallAfterAnError(t *testing.T) {
 			t.Errorf("call %d has begun", i)
 			return nil
 		})
-		if !errors.Is(err, slow) {
-			t.Errorf("the error is %v", err)
+		if !errors.Is(err, quick) || time.Since(began) != time.Second {
+			t.Errorf("the error is %v, after %v", err, time.Since(began))
 		}
 	})
 }

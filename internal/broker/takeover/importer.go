@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/base/backoff"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/node/journal"
@@ -104,13 +105,14 @@ func (im *Importer) Await(ctx context.Context, maxWait time.Duration) error {
 
 // Lead imports the pending work. It repeats failed attempts until ctx ends, which it must with the master's term.
 func (im *Importer) Lead(ctx context.Context) {
-	for pause := minPause; ; pause = min(2*pause, maxPause) {
+	var pauses backoff.Backoff
+	for {
 		err := im.run(ctx)
 		if err == nil || ctx.Err() != nil {
 			return
 		}
 		im.o.Logger.Warn("importing RocketMQ's timers and pops fails; retrying", "error", err)
-		if !wake.Pause(ctx, pause) {
+		if !wake.Pause(ctx, pauses.Next(minPause, maxPause)) {
 			return
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/archive"
+	"github.com/warmlog/warmlog/internal/base/backoff"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/layout"
 )
@@ -24,14 +25,10 @@ const (
 	minPause, maxPause = 100 * time.Millisecond, 5 * time.Second
 )
 
-// Backoff is the pause between two attempts. It doubles after each failure, and varies so that the attempts of many
-// callers spread out. The zero value is that after a success.
-type Backoff struct{ last time.Duration }
-
-// Next returns the pause after a failure.
-func (b *Backoff) Next() time.Duration {
-	b.last = min(max(2*b.last, minPause), maxPause)
-	return b.last - rand.N(b.last/4)
+// NextPause returns the pause after a failed request. It varies, so that the attempts of many callers spread out.
+func NextPause(pauses *backoff.Backoff) time.Duration {
+	pause := pauses.Next(minPause, maxPause)
+	return pause - rand.N(pause/4)
 }
 
 // isFinal reports whether an error is an answer, which another attempt would repeat.
@@ -46,7 +43,7 @@ func isRefusal(err error) bool {
 
 // retry makes attempts until one is answered, or has failed after the time of patience.
 func (c *Client) retry(ctx context.Context, patience time.Duration, attempt func() error) error {
-	var pause Backoff
+	var pauses backoff.Backoff
 	var trouble Trouble
 	defer c.troubles.remove(&trouble)
 	for began := time.Now(); ; {
@@ -63,7 +60,7 @@ func (c *Client) retry(ctx context.Context, patience time.Duration, attempt func
 			c.isDown.Store(true)
 			return err
 		}
-		if c.troubles.note(&trouble, err); !wake.Pause(ctx, pause.Next()) {
+		if c.troubles.note(&trouble, err); !wake.Pause(ctx, NextPause(&pauses)) {
 			return err
 		}
 	}

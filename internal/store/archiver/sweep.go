@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/base/backoff"
 	"github.com/warmlog/warmlog/internal/files/archived"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/sources"
@@ -30,8 +31,8 @@ type sweeper struct {
 	checked  *beginning // the last one for which checkAhead has succeeded
 	isAhead  bool
 	nextTime time.Time
-	outage   archived.Backoff
-	failed   time.Duration // the last pause after another failure
+	outage   backoff.Backoff
+	failed   backoff.Backoff // the pauses after other failures
 }
 
 // sweepLoop deletes the objects that are no longer needed, until ctx ends.
@@ -50,7 +51,9 @@ func (w *writer) sweepLoop(ctx context.Context) {
 			wait = s.pauseAfterFailure(ctx, own)
 			continue
 		}
-		if s.outage, s.failed = (archived.Backoff{}), 0; own != nil && s.checked == w.began.Load() {
+		s.outage.Reset()
+		s.failed.Reset()
+		if own != nil && s.checked == w.began.Load() {
 			wait = min(time.Until(s.nextTime), remedyInterval)
 		}
 	}
@@ -60,10 +63,9 @@ func (w *writer) sweepLoop(ctx context.Context) {
 // it. If the bucket works, each attempt may list all objects, so the pause grows up to the usual interval.
 func (s *sweeper) pauseAfterFailure(ctx context.Context, own *archived.Root) time.Duration {
 	if own == nil || s.client.Probe(ctx, own) != nil {
-		return s.outage.Next()
+		return archived.NextPause(&s.outage)
 	}
-	s.failed = min(max(2*s.failed, pollInterval), s.interval())
-	return s.failed
+	return s.failed.Next(pollInterval, s.interval())
 }
 
 func (s *sweeper) interval() time.Duration { return max(s.options.Grace/sweepsPerGrace, pollInterval) }

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/base/backoff"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/archived"
 	"github.com/warmlog/warmlog/internal/store/age"
@@ -55,7 +56,7 @@ type writer struct {
 
 	flush      struct{ count, end int64 } // the calls of Flush in work, and the log that they wait for
 	tidyAt     time.Time                  // zero: at once
-	tidyPause  archived.Backoff
+	tidyPause  backoff.Backoff
 	configured time.Time // when the archive last had the present files
 	hasExpired bool      // the ages were applied in this term
 	collector
@@ -103,7 +104,7 @@ func (w *writer) noteOwn(ctx context.Context, act activity, err error) {
 }
 
 func (w *writer) stepLoop(ctx context.Context) {
-	var backoff archived.Backoff
+	var pauses backoff.Backoff
 	for wait := time.Duration(0); pause(ctx, wait, w.toWrite); {
 		hasMore, err := w.step(ctx)
 		if errors.Is(err, archived.ErrNoRoot) && w.recordEnd == 0 { // a descendant may stand in
@@ -111,11 +112,11 @@ func (w *writer) stepLoop(ctx context.Context) {
 		}
 		switch w.noteOwn(ctx, writing, err); {
 		case err != nil:
-			wait = backoff.Next()
+			wait = archived.NextPause(&pauses)
 		case hasMore:
-			wait, backoff = 0, archived.Backoff{}
+			wait, pauses = 0, backoff.Backoff{}
 		default:
-			wait, backoff = pollInterval, archived.Backoff{}
+			wait, pauses = pollInterval, backoff.Backoff{}
 		}
 	}
 }
@@ -172,10 +173,10 @@ func (w *writer) tidyIfDue(ctx context.Context) {
 		err = w.mend(ctx, swept)
 	}
 	if w.noteOwn(ctx, tidying, err); err != nil {
-		w.tidyAt = time.Now().Add(w.tidyPause.Next())
+		w.tidyAt = time.Now().Add(archived.NextPause(&w.tidyPause))
 		return
 	}
-	w.tidyPause = archived.Backoff{}
+	w.tidyPause.Reset()
 	w.warnOfExpiry()
 }
 

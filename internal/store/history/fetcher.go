@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/base/backoff"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/store/sources"
@@ -63,7 +64,8 @@ const minSlavePoll, maxSlavePoll = 20 * time.Millisecond, 320 * time.Millisecond
 
 // Fetch answers a request for expired messages.
 func (f *Fetcher) Fetch(ctx context.Context, request *remote.Request) (remote.Answer, error) {
-	for pause := minSlavePoll; ctx.Err() == nil; pause = min(2*pause, maxSlavePoll) {
+	var pauses backoff.Backoff
+	for ctx.Err() == nil {
 		nodes, err := f.holdersOf(ctx, request)
 		if err != nil || len(nodes) == 0 {
 			return remote.Answer{}, cmp.Or(err, remote.ErrNoCopy)
@@ -73,7 +75,7 @@ func (f *Fetcher) Fetch(ctx context.Context, request *remote.Request) (remote.An
 		} else if s.failure != nil {
 			return remote.Answer{}, s.failure
 		}
-		wake.Pause(ctx, pause)
+		wake.Pause(ctx, pauses.Next(minSlavePoll, maxSlavePoll))
 	}
 	return remote.Answer{}, context.Cause(ctx)
 }
