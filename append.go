@@ -1,19 +1,17 @@
 package warmlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 
-	"github.com/warmlog/warmlog/commitlog"
-	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/base/private"
+	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/generation"
-	"github.com/warmlog/warmlog/internal/files/mapfile"
-	"github.com/warmlog/warmlog/internal/files/reserve"
-	"github.com/warmlog/warmlog/internal/store/dedup"
+	"github.com/warmlog/warmlog/internal/files/positions"
+	"github.com/warmlog/warmlog/internal/store/history"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
@@ -66,6 +64,86 @@ type Appended struct {
 	Duplicate bool
 }
 
+// PutOptions are the options of one [Store.Put]. The zero value appends without a condition, with the store's
+// durability.
+type PutOptions struct {
+	// Durability of these messages. In a Flushed store all messages are flushed.
+	Durability Durability
+	// UniqueKey, unless it is empty, is one key for the whole batch: see [Deduplication]. It is stored as the UniqueKey
+	// of the first message, so it belongs to the topic of that one. No message may have a key of its own.
+	//
+	// If the key is taken, no message is written. Put returns the places of the earlier batch with
+	// [Appended].Duplicate, once all of it is as safe as this call asks. Only the keys are compared, so there can be
+	// more or fewer places than messages. If corruption hides a place, the error is [ErrCorrupt].
+	//
+	// A retry must begin with a message for the same topic. The key stays taken if the earlier batch is trimmed.
+	// Deleting the queue of its first message frees the key.
+	UniqueKey string
+	// ExpectedEnd, unless it is nil, is the offset that the first message must get. If its queue ends elsewhere,
+	// nothing is written, and the error is a [*ConflictError]. A new queue ends at 0. The batch may also have messages
+	// for other queues, such as an outbox.
+	//
+	// After a success, the messages for that queue are at ExpectedEnd and the following offsets. Either all messages of
+	// the batch are new, or all are duplicates of an earlier attempt. Any other taken key is a conflict.
+	//
+	// The end counts every message in the log, also one that readers do not see yet. So of several appends that expect
+	// the same end, at most one is stored, even if it fails while it waits for the disk or the slaves.
+	ExpectedEnd *int64
+	// Commit, unless it is nil, makes the messages the results of a consumer. The batch also moves its group, so a
+	// crash or a fail-over keeps both or neither. If the group is not at Commit.From any more, nothing is written, and
+	// the error is a [*MovedError]. So of several consumers that have read the same messages, only one stores its
+	// results. There may be no results. Only the store of a node has groups: any other returns [ErrInvalid].
+	//
+	// A result whose key is taken is a duplicate, except where it has the key of a message that is committed with it.
+	// It is stored then, if that key is only among its Properties, if it goes to the topic of its input, or if the
+	// key is taken by another result of the same input. So passing on the properties of the input loses nothing.
+	//
+	// After an error the commit may have taken effect, but never without its results. Call Put again, or go on reading
+	// at the offset of the group. Results may exceed Retention.RefuseAbove, because they let their input go. A full
+	// disk has space for those of its oldest segment: see [ResultsTooLarge]. So if you choose the queues yourself, go
+	// on with the other ones after [ErrNoSpace], and repeat the call later.
+	//
+	// Results can be stored a second time in three cases: after a reset of the group, after a fail-over to a node of
+	// release 0.4, and if the newest record of a commit is corrupt at all nodes.
+	Commit *Commit
+	// Input, unless it is nil, makes the messages the results of a consumer that commits later by itself, such as an
+	// adapter whose handlers acknowledge. They then get the disk space that a Commit would give them, so that the
+	// consumer can drain a full disk. Input moves no group, and is ignored beside a Commit.
+	Input *Input
+}
+
+// Put appends messages one after the other, and returns their places once all are durable and enough replicas have
+// them. It is the general append, and [Store.Append] is its short form for one message.
+//
+// The batch is atomic, also across queues. Readers see all of its messages or none, and a crash, a power cut, a
+// fail-over or [ErrFailed] keeps all or none. Together the messages must be smaller than a segment. If one is refused,
+// none is appended. With [Options].Deduplication, the duplicates among them are left out: see [Appended].Duplicate.
+//
+// If a crash or a promotion leaves a part of a batch, the store moves that part to warmlog/quarantine. The atomicity
+// has three limits:
+//
+//   - Retention can delete the first messages of a batch before the last ones.
+//   - A corrupt record is skipped, and the rest of its batch stays. A power cut can have the same effect on a batch
+//     before the last segment, but only if the file warmlog/state is lost, too.
+//   - RocketMQ does not know which records belong together ([message.View.BatchContinues]). It can show a part of a
+//     batch, and keep that part after a crash.
+//
+// After an error the messages may be stored in two cases:
+//
+//   - After [ErrFailed] they may be in the log, even without places: their sync can fail after the write.
+//   - If another error comes with places, the messages are in the log, and can still become durable and visible. Only
+//     the wait has failed: ctx has ended, or too few replicas have confirmed them. Readers may not find them yet.
+//
+// A ctx that has ended before the call fails no wait. If a slave would have to confirm the messages, Put returns its
+// error and writes nothing. Otherwise Put ignores it. The same holds for trims, deletions and changes of topics.
+//
+// To retry safely, give the batch or each message a UniqueKey, or set ExpectedEnd: see docs/exactly-once.md. After all
+// other errors, such as [ErrInvalid], [ErrConflict], [ErrMoved], [ErrNoSpace], [ErrBusy], [ErrRole] and [ErrClosed],
+// this call has written nothing, and no offset is used up.
+func (s *Store) Put(ctx context.Context, o PutOptions, ms ...*message.Message) ([]Appended, error) {
+	return s.put(ctx, putCall{PutOptions: o}, ms)
+}
+
 // Append is [Store.Put] for one message, with the store's durability. If an error comes with a place, whose Size is not
 // 0, or is [ErrFailed], the message may be stored: a retry is only safe with a UniqueKey.
 func (s *Store) Append(ctx context.Context, m *message.Message) (Appended, error) {
@@ -84,369 +162,204 @@ func (s *Store) appendOne(ctx context.Context, m *message.Message, d Durability)
 	return at, err
 }
 
-// appendBatch holds the messages of one append.
-type appendBatch struct {
-	buf     []byte // encoded records
-	ends    []int  // end of each record in buf
-	records []commitlog.Record
-	queues  []*consumequeue.Queue
-	// replicas have admitted the messages. nil: appends wait for no other store.
-	replicas *replicas
-	expected *generation.Expectation // nil: none
-	key      *batchKey               // nil: none
-	keys     dedup.Batch             // empty without deduplication
-	end      int64                   // physical offset that the append waits for, once it is written
-	buffered bool                    // acks writes the records, unless replicas wait for them
-	async    *ack                    // of PutAsync, which waits for the batch; nil: the caller waits
-	admission
-}
-
-var batches = sync.Pool{New: func() any { return new(appendBatch) }}
-
-// maxPooled is the largest buffer that is reused, in bytes.
-const maxPooled = 1 << 20
-
-func (b *appendBatch) giveBack() {
-	if cap(b.buf) > maxPooled || cap(b.records) > maxPooled/64 {
-		return
-	}
-	b.admission, b.expected, b.key = admission{}, nil, nil
-	b.buffered, b.async = false, nil
-	b.dropRecords()
-	batches.Put(b)
-}
-
-// dropRecords removes what an attempt to write has added.
-func (b *appendBatch) dropRecords() {
-	b.keys.Reset()
-	clear(b.records)
-	clear(b.queues)
-	b.buf, b.ends, b.records, b.queues, b.replicas = b.buf[:0], b.ends[:0], b.records[:0], b.queues[:0], nil
-}
-
-func (b *appendBatch) result(i int) (at Appended) {
-	b.place(i, &at)
-	return at
-}
-
-// place is result without a copy, which would have to wait until the processor has stored each field.
-func (b *appendBatch) place(i int, at *Appended) {
-	if p, isDuplicate := b.keys.Original(i); isDuplicate {
-		*at = Appended{
-			QueueOffset: p.QueueOffset, PhysicalOffset: p.Physical, Size: p.Size, StoreTimestamp: p.Time,
-			QueueID: p.Queue, Duplicate: true,
-		}
-		return
-	}
-	p := &b.records[i]
-	v := message.ViewOf(p.Data)
-	at.QueueOffset, at.PhysicalOffset, at.StoreTimestamp = p.QueueOffset, p.Offset, p.StoreTime
-	at.Size, at.QueueID = v.Size(), v.QueueID()
-}
-
-// submit writes messages to the log, and calls then if that is not nil. Close waits for both.
-func (s *Store) submit(ctx context.Context, b *appendBatch, d Durability, then func(), ms ...*message.Message) error {
-	if d > Flushed {
-		return fmt.Errorf("%w: durability is %d", ErrInvalid, d)
-	}
-	if err := s.enter(); err != nil {
-		return err
-	}
-	defer s.leave() // deferred, because Options.Clock may panic
-	err := s.write(ctx, b, ms...)
-	if err == nil && then != nil {
-		then()
-	}
-	return err
-}
-
-// write writes messages to the log. The caller has entered the gate.
-func (s *Store) write(ctx context.Context, b *appendBatch, ms ...*message.Message) error {
-	err := s.tryWrite(ctx, b, ms)
-	if err != nil && b.class.Input != nil {
-		err = s.retryWithInput(ctx, b, ms, err)
-	}
-	if err != nil || b.keys.Duplicates > 0 {
-		s.dispatch.ForgetUnused(b.queues...)
-	}
-	if err != nil && errors.Is(err, ErrNoSpace) && slices.ContainsFunc(ms, isOfProducer) {
-		s.retention.NoteRefusal()
-		return s.health.ExplainNoSpace(err)
-	}
-	return err
-}
-
-// isOfProducer reports whether a message is more than a record of the store's own state.
-func isOfProducer(m *message.Message) bool {
-	return m.Topic != JournalTopic || m.QueueID == work.BodyQueue
-}
-
-// tryWrite makes one attempt to write a batch, all or nothing. It leaves the new queues of refused messages and
-// duplicates in the table, for write to remove.
+// PutAsync is [Store.Put] for pipelines: it waits neither for the disk nor for the replicas. When it returns, the batch
+// has its place in the log or is refused. So calls keep their order, and the caller may reuse the messages and options.
 //
-// The log has one order, so all appends pass the appender's lock, and the time under that lock limits their rate. An
-// append therefore prepares all it can in its own batch, in parallel with the others. There are five steps:
+// A goroutine of the store calls done once, with the results of Put. Callbacks run one at a time, in the order of the
+// calls, also those of refused calls. done can be nil. All callers share that order, so done should be quick. It may
+// call the store. [Store.Close] waits for the callbacks.
 //
-//  1. Admit: check that the store takes appends now, before any work is spent on the messages.
-//  2. Encode: check all messages, and then build the records, complete but for their offsets and store times.
-//  3. Place: ask for disk space, now that the size is known, and tie each record to its queue.
-//  4. Write: leave out duplicates. Under its lock, the appender assigns the offsets and copies the records.
-//  5. Conclude: report the result to the health monitor, and find the offset that the append must wait for.
+// With 64 MiB or 65,536 calls in flight, PutAsync first waits for room, unless a callback calls it. If ctx ends before
+// there is room, the call is refused. Once PutAsync has returned, ctx has no effect. With twice as many calls in
+// flight, even a refusal waits, and the call of a callback fails with [ErrBusy].
 //
-// One rule spans the steps. A producer that repeats a stored batch must learn that it is stored, even on a full disk.
-// But only step 4 recognizes duplicates. So if a batch may have some, steps 1 and 3 do not fail for lack of space. They
-// keep the error in b.refusal, and step 4 returns it if a record is left to write.
+// A refused call does not stop the later ones. If those depend on it, stop when accepted is false. ExpectedEnd alone
+// is not enough: another writer can fill the gap, so that the next call finds the end that it expects.
 //
-// The wait for the sync and the replicas comes afterwards, so that many appends can share it: see commitAll.
-func (s *Store) tryWrite(ctx context.Context, b *appendBatch, ms []*message.Message) error {
-	mayBeDuplicate := s.window != nil && len(ms) > 0
-	if err := s.admit(ctx, b, mayBeDuplicate); err != nil || len(ms) == 0 {
-		return err
+// A few calls do wait: the repetition of a PutOptions.UniqueKey for the sync of its original in a Flushed store, and a
+// Commit that must save the table of offsets, as on a full disk or with a slave of release 0.4.
+func (s *Store) PutAsync(
+	ctx context.Context, o PutOptions, done func([]Appended, error), ms ...*message.Message,
+) (accepted bool) {
+	p := &pendingPut{done: done}
+	p.ack = ack{put: p, replicas: s.replicas.Load()} // a refusal joins the batch of its neighbours
+	if p.err = s.acks.awaitRoom(ctx); p.err == nil {
+		p.placed, p.err = s.put(ctx, putCall{o, &p.ack}, ms)
 	}
-	now := s.options.millis()
-	if err := s.encodeRecords(ctx, b, ms, now); err != nil {
-		return err
-	}
-	if err := s.placeRecords(ctx, b, ms); err != nil {
-		return err
-	}
-	if err := s.writeRecords(ctx, b, ms, now); err != nil {
-		return s.concludeFailure(b, ms[0], err)
-	}
-	return s.conclude(b, ms[0])
+	s.acks.add(s, p.ack)
+	return p.err == nil || p.ack.end > 0
 }
 
-// encodeRecords fills the buffer of a batch, and makes the checks that need the encoded records.
-func (s *Store) encodeRecords(ctx context.Context, b *appendBatch, ms []*message.Message, now int64) error {
-	bytes, err := s.admitMessages(b, ms)
-	if err != nil {
-		return err
+// AppendAsync is a short form of [Store.PutAsync] for one message, which allocates nothing. It differs in two ways:
+//
+//   - If the message is refused, done is called before AppendAsync returns, and so before earlier callbacks.
+//   - With 64 MiB in flight, it waits for the disk and the replicas, but never for callbacks. So done must not block.
+func (s *Store) AppendAsync(m *message.Message, d Durability, done func(Appended, error)) {
+	if done == nil {
+		done = func(Appended, error) {}
 	}
-	if len(ms) > 1 { // growing in steps would allocate five times the size of a large batch
-		b.buf = slices.Grow(b.buf, bytes+len(ms)*recordSlack)
-	}
-	for _, m := range ms {
-		if err := s.encode(ctx, b, m, now); err != nil {
-			return mapfile.Explained(err)
-		}
-	}
-	if b.key != nil && !b.keys.HasKey(0) {
-		return errKeylessFirst
-	}
-	return s.admitHeld(b, ms)
-}
-
-// placeRecords tells the appender where each encoded record goes: into which queue, and into which disk space. The end
-// of a queue is stable only under the appender's lock, so a check or a change of that end travels with the record.
-func (s *Store) placeRecords(ctx context.Context, b *appendBatch, ms []*message.Message) error {
-	access, err := s.admitBytes(ctx, b, ms)
-	if err != nil && !b.keys.HasKeys() { // without keys there are no duplicates
-		return err
-	}
-	b.refusal = err
-	from := 0
-	// The buffer does not move any more. dropRecords has left the records zero.
-	b.records = slices.Grow(b.records, len(b.queues))[:len(b.queues)]
-	for i, q := range b.queues {
-		p := &b.records[i]
-		p.Data, p.Continues = b.buf[from:b.ends[i]], true
-		if q != nil {
-			p.Queue = q.Next()
-		}
-		if i == 0 && b.expected != nil {
-			private.Of(p).SetExpectation(b.expected)
-		}
-		if access != reserve.None { // in each record, because the first one may be left out as a duplicate
-			private.Of(p).SetAccess(access)
-		}
-		// A deletion restarts its queues at offset 0. No other append may come between the record and that restart.
-		if b.submitted && ms[i].QueueID == work.DeletionQueue && ms[i].Topic == JournalTopic {
-			private.Of(p).SetEffect(s.effectOfDeletion(b.deleted))
-		}
-		from = b.ends[i]
-	}
-	return nil
-}
-
-// writeRecords appends those records of a batch that are no duplicates.
-func (s *Store) writeRecords(ctx context.Context, b *appendBatch, ms []*message.Message, now int64) error {
-	put := (*commitlog.Appender).Append
-	if b.buffered && !b.replicas.waits() { // else replicas could get the records only after the write of their batch
-		put = (*commitlog.Appender).Buffer
-	}
-	if b.refusal != nil { // a batch of duplicates still succeeds, because it needs no space
-		put = refusing(b.refusal)
-	}
-	err := s.putRecords(ctx, b, ms, put, now)
-	// Full segments stay open until they are synced. At the limit of open files, sync them and try again.
-	if err != nil && mapfile.AtLimit(err) && s.appender.Commit(ctx, s.appender.End()) == nil {
-		err = s.putRecords(ctx, b, ms, put, now)
-	}
-	return err
-}
-
-// conclude completes a successful write, and sets the end of the batch. A duplicate waits for its original, which may
-// still lack its sync or its replicas.
-func (s *Store) conclude(b *appendBatch, first *message.Message) error {
-	if b.keys.Duplicates == 0 { // duplicates prove nothing about space
-		s.health.RecordAppend(int64(len(b.buf)), nil)
-	} else if !b.buffered { // an asynchronous append may have buffered the originals
-		if err := s.appender.Publish(); err != nil {
-			return appendError(first, err)
-		}
-	}
-	b.end = 0
-	for i, q := range b.queues {
-		if original, isDuplicate := b.keys.Original(i); isDuplicate {
-			b.end = max(b.end, s.endOfOriginal(original))
-			continue
-		}
-		b.end = max(b.end, b.records[i].End())
-		if q != nil {
-			q.SetExists()
-		}
-	}
-	return nil
-}
-
-// concludeFailure returns the error of a failed write, and reports it to the health monitor if it may affect others.
-func (s *Store) concludeFailure(b *appendBatch, first *message.Message, err error) error {
-	if errors.Is(err, ErrConflict) {
-		return b.conflict(first)
-	}
-	if b.refusal != nil || errors.Is(err, errOriginalUnread) { // the batch has not reached the appender
-		return err
-	}
-	if !errors.Is(err, reserve.ErrNoInodes) { // without inodes, other queues still have space
-		s.health.RecordAppend(int64(len(b.buf)), err)
-	}
-	return appendError(first, err)
-}
-
-// appendError describes an error of the appender for a batch that begins with a message.
-func appendError(first *message.Message, err error) error {
-	if errors.Is(err, commitlog.ErrTooLarge) {
-		err = fmt.Errorf("%w: %w", ErrInvalid, err)
-	}
-	return fmt.Errorf("append to %s/%d: %w", first.Topic, first.QueueID, mapfile.Explained(err))
-}
-
-// putFunc is Append or Buffer of the appender.
-type putFunc func(*commitlog.Appender, []commitlog.Record, int64) error
-
-// refusing returns a putFunc that fails.
-func refusing(err error) putFunc {
-	return func(*commitlog.Appender, []commitlog.Record, int64) error { return err }
-}
-
-// putRecords passes the records of a batch to the appender. Their queues may have been deleted, and removed from the
-// table, since they were looked up.
-func (s *Store) putRecords(
-	ctx context.Context, b *appendBatch, ms []*message.Message, put putFunc, now int64,
-) (err error) {
-	for {
-		if b.keys.HasKeys() {
-			err = s.putUnique(b, ms, put, now)
-		} else {
-			err = put(s.appender, b.records, now)
-		}
-		if err == nil || !errors.Is(err, generation.ErrRemoved) {
-			return err
-		}
-		for i, q := range b.queues {
-			if q == nil {
-				continue
-			}
-			b.queues[i], err = s.writable(ctx, q.Topic(), q.ID())
-			if err != nil {
-				return err
-			}
-			b.records[i].Queue = b.queues[i].Next()
-		}
-	}
-}
-
-// encode adds the record of an admitted message to a batch.
-func (s *Store) encode(ctx context.Context, b *appendBatch, m *message.Message, now int64) error {
-	if b.rule().IgnoresMaxBody {
-		m = work.Fit(m, s.options.RecordCRC)
-	}
-	given := *m
-	if given.BornTimestamp == 0 {
-		given.BornTimestamp = now
-	}
-	if !given.BornHost.IsValid() {
-		given.BornHost = s.options.StoreHost
-	}
-	from := len(b.buf)
-	b.buf = message.AppendRecord(b.buf, &given, s.options.StoreHost, s.options.RecordCRC)
-	if size := int64(len(b.buf) - from); size+message.BlankSize > s.log.SegmentSize() {
-		return fmt.Errorf("%w: record has %d bytes, segments have %d", ErrInvalid, size, s.log.SegmentSize())
-	}
-	if s.window != nil {
-		s.window.Prepare(&b.keys, b.buf[from:])
-	}
-	var q *consumequeue.Queue
-	if isQueued(m) {
-		var err error
-		if q, err = s.queueOf(ctx, b, m); err != nil {
-			return err
-		}
-	}
-	b.ends = append(b.ends, len(b.buf))
-	b.queues = append(b.queues, q)
-	return nil
-}
-
-// queueOf returns the writable queue of the next message of a batch. Most often that is the queue of the last one.
-func (s *Store) queueOf(ctx context.Context, b *appendBatch, m *message.Message) (*consumequeue.Queue, error) {
-	if n := len(b.queues); n > 0 {
-		if q := b.queues[n-1]; q != nil && q.ID() == m.QueueID && q.Topic() == m.Topic {
-			return q, nil
-		}
-	}
-	return s.writable(ctx, m.Topic, m.QueueID)
-}
-
-// writable returns a queue whose next offset is known.
-func (s *Store) writable(ctx context.Context, topic string, id int32) (*consumequeue.Queue, error) {
-	q := s.queues.Get(topic, id)
-	if q == nil {
-		q = s.dispatch.EnsureQueue(topic, id)
-	}
-	if q.Next() != nil {
-		return q, nil
-	}
-	// The end is stable: the queue gets no messages before its next offset is set.
-	end, err := s.appendOffset(ctx, q)
-	if err != nil {
-		s.dispatch.ForgetUnused(q)
-		return nil, fmt.Errorf("append to %s/%d: %w", topic, id, err)
-	}
-	s.appender.Lock()
-	defer s.appender.Unlock()
-	if q.Next() == nil {
-		q.SetNext(end)
-	}
-	return q, nil
-}
-
-// appendOffset returns the end of a queue for its first append. It updates the queue's condition AppendBlocked.
-func (s *Store) appendOffset(ctx context.Context, q *consumequeue.Queue) (int64, error) {
-	dir := consumequeue.Dir(s.paths.ConsumeQueue(), q.Topic(), q.ID())
-	_, end, err := q.Bounds(ctx)
+	b := batches.Get().(*appendBatch)
+	defer b.giveBack()
+	b.buffered = true
+	many := false
+	err := s.submit(context.Background(), b, d, func() { // within submit, so that Close waits for it
+		many = s.acks.add(s, ack{end: b.end, flush: s.flushes(d), replicas: b.replicas, at: b.result(0), done: done})
+	}, m)
 	switch {
-	case err == nil:
-		s.health.Unblock(dir)
-	case !s.closed.Load() && !mapfile.AtLimit(err):
-		s.health.Block(dir, err, func() error {
-			return s.whileOpen(func() error {
-				_, _, err := q.Bounds(context.Background())
-				return err
-			})
-		})
+	case err != nil:
+		done(Appended{}, err)
+	case many: // commitAll delays the producer; done reports its error
+		_, _ = s.commitAll(context.Background(), b.end, b.replicas, d)
 	}
-	return end, err
+}
+
+// putCall is a call of Put or PutAsync.
+type putCall struct {
+	PutOptions
+	async *ack // nil for Put; else it gets what the call has to wait for
+}
+
+func (s *Store) put(ctx context.Context, o putCall, ms []*message.Message) ([]Appended, error) {
+	if o.UniqueKey != "" {
+		return s.putWithKey(ctx, o, ms)
+	}
+	return s.tryPut(ctx, o, nil, ms)
+}
+
+// putWithKey is Put for a batch with a key.
+func (s *Store) putWithKey(ctx context.Context, o putCall, ms []*message.Message) ([]Appended, error) {
+	if err := s.checkBatchKey(ms); err != nil {
+		return nil, err
+	}
+	first := *ms[0]
+	first.UniqueKey = o.UniqueKey
+	ms = append([]*message.Message{&first}, ms[1:]...)
+	for key := new(batchKey); ; {
+		before := key.holder
+		placed, err := s.tryPut(ctx, o, key, ms)
+		switch {
+		case len(placed) > 0 && placed[0].Duplicate:
+			return key.places(placed[0].Replicas), err
+		case !errors.Is(err, errOriginalUnread):
+			return placed, err
+		case key.holder == before: // so no truncation has caused the failure
+			return nil, fmt.Errorf("read the earlier batch with the unique key %.300q: %w", o.UniqueKey, key.failure)
+		}
+		key.originals, key.failure = s.readOriginals(ctx, key.holder)
+	}
+}
+
+// tryPut makes one attempt to append a batch. key is nil unless the options have a UniqueKey.
+func (s *Store) tryPut(ctx context.Context, o putCall, key *batchKey, ms []*message.Message) ([]Appended, error) {
+	b := batches.Get().(*appendBatch)
+	defer b.giveBack()
+	b.key, b.async = key, o.async
+	if o.async == nil {
+		ctx, b.ended = s.admitContext(ctx)
+	}
+	if o.ExpectedEnd != nil {
+		if err := checkExpected(*o.ExpectedEnd, ms); err != nil {
+			return nil, err
+		}
+		b.expected = &generation.Expectation{End: *o.ExpectedEnd}
+	}
+	if o.Commit != nil {
+		return s.putWithCommit(ctx, b, o.PutOptions, ms)
+	}
+	all := ms
+	if o.Input != nil {
+		if err := o.Input.check(); err != nil {
+			return nil, err
+		}
+		all = s.asResults(b, o.Input, ms)
+	}
+	b.buffered = o.async != nil
+	if err := s.submit(ctx, b, o.Durability, nil, all...); err != nil || len(ms) == 0 {
+		return nil, err
+	}
+	return s.awaitPlaces(ctx, b, o.Durability, len(ms))
+}
+
+// putWithCommit is the rest of Put for a batch with a commit. The record of the commit is the last one of the batch.
+func (s *Store) putWithCommit(
+	ctx context.Context, b *appendBatch, o PutOptions, ms []*message.Message,
+) (placed []Appended, err error) {
+	c := o.Commit
+	isEmpty := c.From == c.To && c.From >= 0
+	if isEmpty && len(ms) > 0 {
+		return nil, fmt.Errorf("%w: Commit.To is its From, %d: results need input to commit", ErrInvalid, c.From)
+	}
+	if err := c.check(); err != nil && *c != (Commit{}) {
+		return nil, err
+	}
+	if s.groups == nil {
+		return nil, fmt.Errorf("%w: Commit needs consumer groups, which only the store of a node has", ErrInvalid)
+	}
+	if isEmpty {
+		return nil, nil
+	}
+	b.term = s.Replica().Term() // first: the commit is checked against the log of this term
+	b.class.Origin = work.Repeatable
+	if len(ms) > 0 {
+		input := &work.Position{Group: c.Group, Topic: c.Topic, QueueID: c.QueueID, Offset: c.From}
+		b.class = work.Class{Origin: work.Progress, Input: input}
+	}
+	commit := parts.Commit{
+		Topic: c.Topic, Group: c.Group, Queue: c.QueueID, From: c.From, To: c.To,
+		Mark:   positions.Sealed(c.Mark).Open(),
+		Fault:  c.checkOffsets(),
+		Verify: func() (bool, error) { return s.verifyLast(ctx, c) },
+		First: func(offset int64) (int64, error) {
+			ctx := context.WithoutCancel(ctx)
+			return s.history.Brief().First(ctx, c.Topic, c.QueueID, offset, history.Fetchable, history.WaitIfUnsure)
+		},
+	}
+	err = s.groups.Commit(ctx, commit, parts.Batch{
+		HasMessages: len(ms) > 0,
+		IsFlushed:   s.flushes(o.Durability),
+		Write: func(record *message.Message) (int64, error) {
+			b.commit = record
+			all := append(slices.Clip(ms), record)
+			err := s.submit(ctx, b, o.Durability, nil, all...)
+			if errors.Is(err, errInputUnread) {
+				b.dropRecords()
+				b.inherited = s.readInheritedKeys(ctx, c, ms)
+				err = s.submit(ctx, b, o.Durability, nil, all...)
+			}
+			return b.end, err
+		},
+		Wait: func() (err error) {
+			placed, err = s.awaitPlaces(ctx, b, o.Durability, len(ms))
+			return err
+		},
+	})
+	return placed, err
+}
+
+// awaitPlaces waits for a written batch, and returns the places of its first messages. For PutAsync, it leaves the
+// wait to acks.
+func (s *Store) awaitPlaces(ctx context.Context, b *appendBatch, d Durability, messages int) ([]Appended, error) {
+	all := make([]Appended, messages)
+	var held int
+	var err error
+	if a := b.async; a != nil {
+		a.end, a.flush, a.replicas, a.put.bytes = b.end, s.flushes(d), b.replicas, int64(len(b.buf))
+	} else {
+		held, err = s.commitAll(ctx, b.end, b.replicas, d)
+	}
+	for i := range all {
+		b.place(i, &all[i])
+		all[i].Replicas = held
+	}
+	return all, err
+}
+
+// commitAll waits until the log is durable up to a physical offset, and enough replicas have it.
+func (s *Store) commitAll(ctx context.Context, end int64, r *replicas, d Durability) (held int, err error) {
+	if err := s.commit(ctx, end, d); err != nil || !r.waits() {
+		return 0, err
+	}
+	return r.held(ctx, end)
 }
 
 // commit waits until the log has a durability up to a physical offset.
@@ -460,14 +373,6 @@ func (s *Store) commit(ctx context.Context, end int64, d Durability) error {
 	return nil
 }
 
-// commitAll waits until the log is durable up to a physical offset, and enough replicas have it.
-func (s *Store) commitAll(ctx context.Context, end int64, r *replicas, d Durability) (held int, err error) {
-	if err := s.commit(ctx, end, d); err != nil || !r.waits() {
-		return 0, err
-	}
-	return r.held(ctx, end)
-}
-
 // awaitHeld is parts.Parts.AwaitHeld.
 func (s *Store) awaitHeld(ctx context.Context, end int64) error {
 	_, err := s.commitAll(ctx, end, s.replicas.Load(), Flushed)
@@ -476,3 +381,59 @@ func (s *Store) awaitHeld(ctx context.Context, end int64) error {
 
 // flushes reports whether an append has to be synced.
 func (s *Store) flushes(d Durability) bool { return d == Flushed || s.options.Durability == Flushed }
+
+// Sync waits until all changes so far are as safe as an append, and readers see them. They then have the store's
+// durability, and as many replicas as an append needs. So a Written store does not wait for the disk. Concurrent calls
+// share their waits, and Sync writes nothing if the log has all changes.
+//
+// It covers every call that has returned, also one whose own wait has failed: appends, [Store.PutAsync], trims,
+// deletions, timers, and the receipts and acknowledgements of package group. In the store of a node it also covers
+// topics, commits, resets and deleted groups. It does not wait for callbacks, so a callback may call it.
+//
+// Sync fails like an append at a slave, while replicas are missing, and if the role changes during the call. It says
+// nothing of changes that an earlier fail-over has lost. The error is [ErrNoSpace] if a full disk keeps the progress of
+// a group in memory. All other changes are safe then.
+func (s *Store) Sync(ctx context.Context) error {
+	term, r := s.Replica().Term(), s.replicas.Load()
+	if err := s.admitSync(); err != nil {
+		return err
+	}
+	unsaved := s.work.SaveAll(ctx)
+	if s.groups != nil {
+		unsaved = cmp.Or(s.groups.RecordAll(ctx, term), unsaved)
+	}
+	end := s.appender.End()
+	err := s.publish(ctx, end)
+	if err == nil && r.waits() {
+		_, err = r.held(ctx, end)
+	}
+	if err == nil {
+		err = s.dispatch.AwaitVisible(ctx)
+	}
+	return cmp.Or(err, s.checkTerm(term), unsaved)
+}
+
+// admitSync is the part of [Store.admit] that does not depend on disk space.
+func (s *Store) admitSync() error {
+	if s.readOnly {
+		return ErrReadOnly
+	}
+	if s.closed.Load() {
+		return ErrClosed
+	}
+	if err := s.replicasRefusal(); err != nil {
+		return err
+	}
+	if s.Role() != getmessage.Master {
+		return parts.Of(s).RefuseAsSlave(fmt.Errorf("%w: the store is a slave", ErrRole))
+	}
+	return s.health.Failure()
+}
+
+// publish waits until the log has the store's durability up to a physical offset, also if its records are buffered.
+func (s *Store) publish(ctx context.Context, end int64) error {
+	if err := s.appender.Publish(); err != nil {
+		return err
+	}
+	return s.commit(ctx, end, StoreDefault)
+}

@@ -3,13 +3,17 @@ package warmlog
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/store/dedup"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -170,4 +174,228 @@ func (s *Store) reviewWindow() *DeduplicationStats {
 	status := s.window.Status(s.Now().UnixMilli())
 	s.health.Update(health.DeduplicationShortened, "", status.Shortened)
 	return &DeduplicationStats{Keys: status.Keys, Duplicates: status.Duplicates, Window: status.Span}
+}
+
+// batchKey is the state of a Put with PutOptions.UniqueKey.
+//
+// The key is an ordinary unique key of the first record, so the window knows only that record. The others must be read
+// from the log, and no append may wait for that. So a batch whose key is taken makes two attempts:
+//
+//  1. The first one finds the record with the key, and writes nothing. Put then reads its batch without a lock.
+//  2. The second one finds the same record, and leaves the messages out. It waits like any duplicate.
+//
+// If a truncation, a deletion or the end of the window frees the key in between, the second attempt stores the batch.
+type batchKey struct {
+	holder    dedup.Place // the record that had the key at the last attempt
+	originals []original  // of its batch
+	failure   error       // of the read of originals
+}
+
+// original is a message of an earlier batch.
+type original struct {
+	place    Appended
+	topic    string
+	isQueued bool
+}
+
+func (o *original) isAt(topic string, queue int32, offset int64) bool {
+	return o.isQueued && o.topic == topic && o.place.QueueID == queue && o.place.QueueOffset == offset
+}
+
+var (
+	// errOriginalUnread ends an attempt whose key is taken by a batch that it does not know.
+	errOriginalUnread = errors.New("the key of the batch is taken")
+	errEndOfBatch     = errors.New("end of the batch")
+	errKeylessFirst   = fmt.Errorf("%w: PutOptions.UniqueKey cannot be stored in the first message: "+
+		"retries, dead letters and ends of transactions are never duplicates", ErrInvalid)
+)
+
+// checkBatchKey returns an error unless a key can apply to a batch.
+func (s *Store) checkBatchKey(ms []*message.Message) error {
+	if s.options.Deduplication.Window == 0 {
+		return fmt.Errorf("%w: PutOptions.UniqueKey needs Options.Deduplication", ErrInvalid)
+	}
+	if len(ms) == 0 {
+		return fmt.Errorf("%w: PutOptions.UniqueKey needs a message", ErrInvalid)
+	}
+	isKey := func(p message.Property) bool { return p.Name == message.PropUniqueKey }
+	for i, m := range ms {
+		if m == nil {
+			return m.Validate(false)
+		}
+		if m.UniqueKey != "" || slices.ContainsFunc(m.Properties, isKey) {
+			return fmt.Errorf("%w: PutOptions.UniqueKey is set, but message %d has a key of its own", ErrInvalid, i)
+		}
+	}
+	return nil
+}
+
+// leaveOut makes all messages of a batch duplicates, because its key is taken. It fails with errOriginalUnread unless
+// the earlier batch is known.
+func (k *batchKey) leaveOut(keys *dedup.Batch, messages int) error {
+	holder, _ := keys.Original(0)
+	if holder != k.holder || k.failure != nil {
+		k.holder = holder
+		return errOriginalUnread
+	}
+	keys.ShareFirstKey(messages)
+	return nil
+}
+
+// places returns the result of a duplicate that a number of replicas have.
+func (k *batchKey) places(replicas int) []Appended {
+	all := make([]Appended, len(k.originals))
+	for i := range all {
+		all[i] = k.originals[i].place
+		all[i].Replicas = replicas
+	}
+	return all
+}
+
+// readOriginals reads the messages from the record with a key to the end of its batch, visible or not. They end before
+// the record of a commit, and before a message with another key. It verifies no checksums, because it needs no body.
+func (s *Store) readOriginals(ctx context.Context, holder dedup.Place) (all []original, err error) {
+	if err := s.appender.Publish(); err != nil { // saves the sync in a Written store
+		return nil, err
+	}
+	if s.appender.Written() < holder.End() { // Written never lies within a batch of a master
+		if err := s.appender.Commit(ctx, holder.End()); err != nil {
+			return nil, err
+		}
+	}
+	add := func(v *message.View, physical int64) error {
+		isOwnRecord := string(v.Topic()) == JournalTopic && v.QueueID() != work.BodyQueue
+		if len(all) > 0 && (isOwnRecord || v.UniqueKey() != nil) {
+			return errEndOfBatch
+		}
+		place := Appended{
+			QueueOffset: v.QueueOffset(), PhysicalOffset: physical, Size: v.Size(), StoreTimestamp: v.StoreTimestamp(),
+			QueueID: v.QueueID(), Duplicate: true,
+		}
+		all = append(all, original{place, string(v.Topic()), v.Queued()})
+		if !v.BatchContinues() {
+			return errEndOfBatch
+		}
+		return nil
+	}
+	fail := func(corruption *message.CorruptionError, _, _ int64) error { return corruption }
+	// As for other appends, the end of ctx stops only the waits.
+	records, end := s.records, s.appender.Written()
+	records.AwaitRepair = func(_ context.Context, off int64) (bool, error) { return s.awaitRepair(ctx, off) }
+	err = records.ReadWith(context.WithoutCancel(ctx), s.log.Scan(holder.Physical, end, false), end, add, fail)
+	switch {
+	case errors.Is(err, errEndOfBatch):
+		return all, nil
+	case err == nil: // the last record of the log has a wrong mark, or a truncation has removed the batch
+		err = s.log.Corruption(holder.Physical, message.ErrTruncated)
+	}
+	return nil, s.explained(err)
+}
+
+// ConflictError is the error of an append whose messages cannot be at PutOptions.ExpectedEnd. Nothing was written. It
+// is an [ErrConflict].
+//
+// A batch with unique keys succeeds only if all of it is new, or all of it is already stored at the expected end. So
+// these cases are conflicts, too, and set UniqueKey:
+//
+//   - A key is taken by a message in another queue or at another offset, by a timer, or by a prepared message.
+//   - Only some messages are duplicates. That includes a retry in which one message, such as that for an outbox, has no
+//     key. Use PutOptions.UniqueKey for such a batch.
+//   - The batch has the same key twice.
+//   - The key of the batch is taken by a batch with another number of messages.
+type ConflictError struct {
+	Topic    string `json:"topic"`
+	QueueID  int32  `json:"queueId"`
+	Expected int64  `json:"expected"`
+	// End is the offset after the last message of the queue. The last messages may still wait for the disk or the
+	// slaves, and a crash can lose them: they are safe once a reader gets them. A master that does not know yet that
+	// it was replaced reports the end of its own, outdated log.
+	End int64 `json:"end"`
+	// UniqueKey, unless it is empty, is a key of the batch that is taken, or that the batch has twice. The batch is no
+	// retry of an append at Expected, and End may equal Expected. Do not send it again with the new end.
+	UniqueKey string `json:"uniqueKey,omitempty"`
+}
+
+func (e *ConflictError) Error() string {
+	text := fmt.Sprintf("append to %q/%d: the queue ends at %d, expected %d", e.Topic, e.QueueID, e.End, e.Expected)
+	if e.UniqueKey == "" {
+		return text
+	}
+	const format = "%s: the unique key %.300q is taken, and not by the same batch at that offset"
+	return fmt.Sprintf(format, text, e.UniqueKey)
+}
+
+// Unwrap returns [ErrConflict].
+func (e *ConflictError) Unwrap() error { return ErrConflict }
+
+// checkExpected returns an error unless an expected end can apply to messages.
+func checkExpected(end int64, ms []*message.Message) error {
+	if end < 0 {
+		return fmt.Errorf("%w: ExpectedEnd is %d, must not be negative", ErrInvalid, end)
+	}
+	if len(ms) == 0 {
+		return fmt.Errorf("%w: ExpectedEnd needs a message", ErrInvalid)
+	}
+	for i, m := range ms {
+		if m == nil {
+			return m.Validate(false)
+		}
+		if isSameQueue(m, ms[0]) && !isQueued(m) {
+			return fmt.Errorf("%w: ExpectedEnd applies to %.300q/%d, but message %d does not enter that queue",
+				ErrInvalid, ms[0].Topic, ms[0].QueueID, i)
+		}
+	}
+	return nil
+}
+
+func isSameQueue(a, b *message.Message) bool { return a.QueueID == b.QueueID && a.Topic == b.Topic }
+
+// isRetryAt reports whether a batch with duplicates repeats an append at an expected end. All its messages must be
+// duplicates, and the originals of those for the first queue must follow each other from that end on.
+func (b *appendBatch) isRetryAt(end int64, ms []*message.Message) bool {
+	if b.keys.Duplicates != len(ms) || b.key != nil && len(b.key.originals) != len(ms) {
+		return false
+	}
+	for i, m := range ms {
+		if !isSameQueue(m, ms[0]) {
+			continue
+		}
+		if !b.isOriginalAt(i, m, end) {
+			return false
+		}
+		end++
+	}
+	return true
+}
+
+// isOriginalAt reports whether the original of message i is at an offset of the message's queue.
+func (b *appendBatch) isOriginalAt(i int, m *message.Message, offset int64) bool {
+	if b.key != nil {
+		return b.key.originals[i].isAt(m.Topic, m.QueueID, offset)
+	}
+	return b.keys.IsDuplicateAt(i, m.QueueID, offset)
+}
+
+// refuseTakenKey fails like the appender does at an unexpected end, whatever the end is.
+func (s *Store) refuseTakenKey(b *appendBatch) error {
+	s.appender.Lock()
+	defer s.appender.Unlock()
+	b.expected.Actual = *b.records[0].Queue
+	if b.expected.Actual == generation.Removed {
+		return generation.ErrRemoved
+	}
+	return ErrConflict
+}
+
+// conflict describes the refusal of a batch that begins with a message.
+func (b *appendBatch) conflict(first *message.Message) *ConflictError {
+	e := &ConflictError{Topic: first.Topic, QueueID: first.QueueID, Expected: b.expected.End, End: b.expected.Actual}
+	for i := range b.records {
+		if _, isDuplicate := b.keys.Original(i); isDuplicate {
+			v := message.ViewOf(b.records[i].Data)
+			e.UniqueKey = string(v.UniqueKey())
+			break
+		}
+	}
+	return e
 }

@@ -28,7 +28,7 @@
 // The message of a corrupt record gets an entry that is marked as lost: see [Entry.IsLost].
 //
 // A reader repairs only the entries that it needs. mend.go checks and repairs all files of a queue for Open, and
-// resize.go gives a queue files of another size. The store chooses that size, in its open_sizes.go.
+// resize.go gives a queue files of another size. The store chooses that size, in its sizes.go.
 // guard.go keeps wrong options from destroying the entries of a reopened queue.
 //
 // # Concurrency

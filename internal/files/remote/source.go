@@ -6,7 +6,7 @@
 // sequential reader no time, and the master reads neither its log nor the entries of the queue. A reader of many
 // queues would still wait for the first run of each in turn, so [Cache.Sweep] requests those together.
 //
-// sweep.go and prefetch.go decide how many queues are requested at once. Their callers are read_prefetch.go in the root
+// sweep.go and prefetch.go decide how many queues are requested at once. Their callers are backlog.go in the root
 // package, and node/consume_fetch.go. The slave's answer is in read_fetch.go of the root package.
 //
 // Invariant: a reader gets a record only if it passes its checksums, names the requested queue and offset, and lies

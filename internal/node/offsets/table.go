@@ -24,7 +24,7 @@
 //   - exchange.go merges the tables of other nodes, after epoch.go has fitted them to this log. Epochs are compared by
 //     their IDs, because two masters can have used the same number.
 //   - durable.go writes records of commits, and replay.go reads them.
-//   - results.go commits together with results, for the root's put_commit.go. gaps.go has the ranges without messages
+//   - results.go commits together with results, for the root's commit.go. gaps.go has the ranges without messages
 //     that such a commit may pass.
 //   - newcomers.go stores where a new group begins.
 //   - deletion.go handles the deletion of a topic, and unrecorded.go those of releases up to 0.5.

@@ -31,8 +31,8 @@
 // # Rules
 //
 // The table in origin.go decides which write may take which disk space, and room.go computes that space. A write gets
-// its row of the table from its caller: see trim_records.go in the root, and space.go in internal/node/journal. The rules
-// for results are in drain.go, front.go and slave.go, and their second attempt is in the root's append_drain.go.
+// its row of the table from its caller: see trim.go in the root, and space.go in internal/node/journal. The rules
+// for results are in drain.go, front.go and slave.go, and their second attempt is in the root's write.go.
 //
 // A new kind of work that must outlast retention needs a [Holder], like the one in schedule/levelcopies.go. The copy of
 // an accepted message gets further properties, which may not fit: properties.go decides what the copy then gives up.

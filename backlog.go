@@ -3,13 +3,18 @@ package warmlog
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/readahead"
+	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/store/backlogcache"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/trim"
 )
 
 const (
@@ -79,6 +84,44 @@ func (l *cachedLog) AwaitRepair(ctx context.Context, off int64) (again bool, err
 
 func (l *cachedLog) AwaitsSource(off int64) bool { return l.store.isAwaited(off) }
 
+// Fetched passes the store's cache to its getmessage.Reader.
+func (l *cachedLog) Fetched() *remote.Cache { return l.store.fetched }
+
+// Floor implements [remote.Store]. Waiting work stays in the log of each node, so its topics are never fetched.
+func (l *cachedLog) Floor(ctx context.Context, topic string, id int32) (int64, *generation.Generation, bool) {
+	s := l.store
+	q, ok := s.view.Find(topic, id)
+	if fetches := s.Role() == getmessage.Master || s.archiver.IsUsed(); !ok || !fetches || trim.IsSystemTopic(topic) {
+		return 0, nil, false
+	}
+	g := q.Generation() // first: it must not be later than the floor
+	floor, err := q.Floor(ctx)
+	return floor, g, err == nil
+}
+
+// Oldest implements [remote.Store].
+func (l *cachedLog) Oldest(ctx context.Context, topic string, id int32) (int64, bool) {
+	q, ok := l.store.view.Find(topic, id)
+	asksSlaves := l.store.groups != nil && l.store.Role() == getmessage.Master
+	if !ok || !asksSlaves && !l.store.archiver.IsUsed() {
+		return 0, false
+	}
+	b, _ := q.Beginning(ctx) // after an error, the reader must rather ask than skip
+	if asksSlaves {
+		return b.First, b.IsSupplied()
+	}
+	archive, ok := b.Direct()
+	return archive.First, ok
+}
+
+// checkFetches returns ErrRole unless the store is a master.
+func (s *Store) checkFetches() error {
+	if s.Role() == getmessage.Master {
+		return nil
+	}
+	return parts.Of(s).RefuseAsSlave(fmt.Errorf("%w: only the master asks other nodes", ErrRole))
+}
+
 // readAheadBudget returns Options.ReadAheadBytes or its default.
 func (s *Store) readAheadBudget() int64 {
 	memory := cmp.Or(s.threshold.Memory().Limit, maxDefaultReadAhead)
@@ -132,4 +175,51 @@ func (s *Store) coldStats() ColdStats {
 		SlowedTime:        disk.Slowed,
 		DirectFallback:    mapfile.DirectFallback(s.cache),
 	}
+}
+
+// prefetch is the [remote.Prefetcher] of the store. It ignores errors, which the reader gets from its own pull.
+func (s *Store) prefetch(ctx context.Context, p remote.Position) {
+	if p.Offset < 0 {
+		var ok bool
+		if p.Offset, ok = s.prefetchFirst(ctx, p.Name); !ok {
+			return
+		}
+	}
+	s.prefetchAt(ctx, p)
+}
+
+// prefetchFirst returns where a new group will begin. If a slave has to tell that, the answer stays in the cache for
+// history.History.First, which pulls without a group.
+func (s *Store) prefetchFirst(ctx context.Context, name remote.Name) (first int64, ok bool) {
+	q, ok := s.view.Find(name.Topic, name.QueueID)
+	if !ok {
+		return 0, false
+	}
+	if first, _, err := q.Bounds(ctx); err != nil || first == 0 {
+		return 0, err == nil
+	}
+	name.Group = ""
+	return s.prefetchAt(ctx, remote.Position{Name: name, Offset: remote.Beginning})
+}
+
+// prefetchAt makes a pull in the mode [generation.Prefetch], and returns its MinOffset.
+func (s *Store) prefetchAt(ctx context.Context, p remote.Position) (first int64, ok bool) {
+	req := getmessage.Request{Group: p.Group, Topic: p.Topic, QueueID: p.QueueID, Offset: p.Offset, MaxMessages: 1}
+	generation.SetFetchMode(&req, generation.Prefetch)
+	var b getmessage.Batch
+	defer b.Release()
+	_, err := s.get(ctx, &req, &b)
+	return b.MinOffset, err == nil && b.Status != getmessage.OffsetFoundNull
+}
+
+// sweep requests the next messages of the other pulls from a slave, after one has waited for a round trip.
+func (s *Store) sweep(reqs []getmessage.Request, missed int) {
+	name := func(r *getmessage.Request) remote.Name { return remote.Name(*readerOf(r)) }
+	s.fetched.Sweep(name(&reqs[0]), s.prefetch, func() (next []remote.Position) {
+		for i := 1; i < len(reqs); i++ {
+			r := &reqs[(missed+i)%len(reqs)]
+			next = append(next, remote.Position{Name: name(r), Offset: r.Offset})
+		}
+		return next
+	})
 }

@@ -4,6 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"reflect"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -11,31 +14,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/base/tasks"
 	"github.com/warmlog/warmlog/internal/base/wake"
-	"github.com/warmlog/warmlog/message"
 )
-
-// AppendAsync is a short form of [Store.PutAsync] for one message, which allocates nothing. It differs in two ways:
-//
-//   - If the message is refused, done is called before AppendAsync returns, and so before earlier callbacks.
-//   - With 64 MiB in flight, it waits for the disk and the replicas, but never for callbacks. So done must not block.
-func (s *Store) AppendAsync(m *message.Message, d Durability, done func(Appended, error)) {
-	if done == nil {
-		done = func(Appended, error) {}
-	}
-	b := batches.Get().(*appendBatch)
-	defer b.giveBack()
-	b.buffered = true
-	many := false
-	err := s.submit(context.Background(), b, d, func() { // within submit, so that Close waits for it
-		many = s.acks.add(s, ack{end: b.end, flush: s.flushes(d), replicas: b.replicas, at: b.result(0), done: done})
-	}, m)
-	switch {
-	case err != nil:
-		done(Appended{}, err)
-	case many: // commitAll delays the producer; done reports its error
-		_, _ = s.commitAll(context.Background(), b.end, b.replicas, d)
-	}
-}
 
 // ack is an asynchronous append that is not complete.
 type ack struct {
@@ -294,4 +273,77 @@ func (w *batchWait) held(end int64) (int, error) {
 func (w *batchWait) stop() {
 	w.cancel()
 	w.whole.Wait()
+}
+
+// pendingPut is a call of PutAsync that waits for its callback.
+type pendingPut struct {
+	ack    ack
+	bytes  int64 // of its records
+	placed []Appended
+	err    error // before the wait
+	done   func([]Appended, error)
+}
+
+// complete calls back with the result of the wait.
+func (p *pendingPut) complete(replicas int, err error) {
+	for i := range p.placed {
+		p.placed[i].Replicas = replicas
+	}
+	if p.done != nil {
+		p.done(p.placed, cmp.Or(err, p.err))
+	}
+}
+
+// awaitRoom waits until a call of PutAsync may begin, or returns why it is refused.
+func (a *acks) awaitRoom(ctx context.Context) error {
+	hasRoom := func() bool {
+		calls, bytes := a.inFlight()
+		return calls < maxCalls && bytes < maxWaiting
+	}
+	hasSpare := func() bool {
+		calls, _ := a.inFlight()
+		return calls < 2*maxCalls
+	}
+	if hasRoom() {
+		return nil
+	}
+	if a.inCallback() { // room comes only after it has returned
+		if !hasSpare() {
+			return fmt.Errorf("%w: %d calls of PutAsync are in flight", ErrBusy, 2*maxCalls)
+		}
+		return nil
+	}
+	if err := a.room.Wait(ctx, hasRoom); err != nil {
+		_ = a.room.Wait(context.Background(), hasSpare) // a refusal needs memory until its turn
+		return fmt.Errorf("wait for earlier calls of PutAsync: %w", err)
+	}
+	return nil
+}
+
+func (a *acks) inFlight() (calls int, bytes int64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.calls, a.bytes
+}
+
+// callBackName identifies [ack.callBack] in a stack. Its address would not, because the compiler may inline it.
+var callBackName = runtime.FuncForPC(reflect.ValueOf((*ack).callBack).Pointer()).Name()
+
+// inCallback reports whether a callback is the caller, which must not wait for callbacks. Only its stack shows that, so
+// the answer takes microseconds. While this store calls back, a callback of another store counts, too.
+func (a *acks) inCallback() bool {
+	if !a.calling.Load() {
+		return false
+	}
+	stack := make([]uintptr, 32)
+	n := runtime.Callers(0, stack)
+	for ; n == len(stack); n = runtime.Callers(0, stack) {
+		stack = make([]uintptr, 2*n)
+	}
+	for frames := runtime.CallersFrames(stack[:n]); ; {
+		frame, more := frames.Next()
+		if found := frame.Function == callBackName; found || !more {
+			return found
+		}
+	}
 }

@@ -4,14 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/headers"
 	"github.com/warmlog/warmlog/internal/files/reserve"
-	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/trim"
 	"github.com/warmlog/warmlog/internal/store/work"
@@ -197,36 +195,6 @@ func (s *Store) admitHeld(b *appendBatch, ms []*message.Message) error {
 	return nil
 }
 
-// admitRaw returns an error if a slave does not take some records of its master now.
-//
-// With a journal or trims, Retention.RefuseAbove applies only while retention can free the disk. The master finishes
-// accepted work, commits, trims, and deletes topics and groups above that limit, and only those records can release
-// the oldest segment.
-func (s *Store) admitRaw(records []byte) error {
-	if err := s.health.Backlog().AwaitRoom(context.Background()); err != nil { // Close ends the wait
-		return err
-	}
-	err := s.health.CheckWritable()
-	if err == nil {
-		return s.work.AdmitRaw(context.Background(), records)
-	}
-	if s.health.Failure() != nil {
-		return err
-	}
-	ownQueues := []int32{0, work.SettingsQueue, work.OffsetQueue, work.DeletionQueue, work.ArchiveQueue}
-	hasJournal := slices.ContainsFunc(ownQueues, func(id int32) bool { return s.queues.Get(JournalTopic, id) != nil })
-	if !hasJournal && !s.trims.IsUsed() && !trim.IsAmong(records) && s.work.LeadingWork(records) == 0 {
-		return err
-	}
-	log := s.paths.CommitLog()
-	isKept := s.health.IsSet(health.KeptJournal, log) || s.health.IsSet(health.KeptUnread, log) ||
-		s.health.IsSet(health.KeptShared, log) || s.health.IsSet(health.KeptUnarchived, log)
-	if isKept || s.retention.Limits().DeleteAbove == 0 {
-		return s.work.AdmitRaw(context.Background(), records)
-	}
-	return err
-}
-
 // admitKeys returns an error if the key index would take disk space that is set aside for accepted work.
 func (s *Store) admitKeys(bytes int64) error {
 	if s.work == nil { // during recovery
@@ -250,4 +218,22 @@ func (s *Store) busy() error {
 		return fmt.Errorf("%w: %d, limit %d", ErrBusy, unsynced, limit)
 	}
 	return nil
+}
+
+// A call that writes and then waits has a poor result if its context has ended before the write: the wait fails at
+// once, and the caller repeats a change that is stored. Middleware that cancels a context when its handler returns
+// makes that the rule, and not a rare race. So such a call either writes nothing, or ignores its context.
+
+// admitContext is called before the write of a call that then waits for it, and returns the context for the rest of
+// the call. If ctx has ended, it refuses a write that a slave would have to confirm. Any other write needs only the
+// local disk, and programs rely on its success, for example to store the last results of a loop that they have stopped.
+func (s *Store) admitContext(ctx context.Context) (context.Context, error) {
+	err := ctx.Err()
+	if err == nil {
+		return ctx, nil
+	}
+	if r := s.replicas.Load(); r.waits() && r.areNeeded != nil && r.areNeeded() {
+		return ctx, err
+	}
+	return context.WithoutCancel(ctx), nil
 }

@@ -10,50 +10,10 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/remote"
-	"github.com/warmlog/warmlog/internal/store/parts"
-	"github.com/warmlog/warmlog/internal/store/trim"
 	"github.com/warmlog/warmlog/message"
 )
 
 // A master fetches records from its slaves: see package remote. This file has the store's part at both ends.
-
-// Fetched passes the store's cache to its getmessage.Reader.
-func (l *cachedLog) Fetched() *remote.Cache { return l.store.fetched }
-
-// Floor implements [remote.Store]. Waiting work stays in the log of each node, so its topics are never fetched.
-func (l *cachedLog) Floor(ctx context.Context, topic string, id int32) (int64, *generation.Generation, bool) {
-	s := l.store
-	q, ok := s.view.Find(topic, id)
-	if fetches := s.Role() == getmessage.Master || s.archiver.IsUsed(); !ok || !fetches || trim.IsSystemTopic(topic) {
-		return 0, nil, false
-	}
-	g := q.Generation() // first: it must not be later than the floor
-	floor, err := q.Floor(ctx)
-	return floor, g, err == nil
-}
-
-// checkFetches returns ErrRole unless the store is a master.
-func (s *Store) checkFetches() error {
-	if s.Role() == getmessage.Master {
-		return nil
-	}
-	return parts.Of(s).RefuseAsSlave(fmt.Errorf("%w: only the master asks other nodes", ErrRole))
-}
-
-// Oldest implements [remote.Store].
-func (l *cachedLog) Oldest(ctx context.Context, topic string, id int32) (int64, bool) {
-	q, ok := l.store.view.Find(topic, id)
-	asksSlaves := l.store.groups != nil && l.store.Role() == getmessage.Master
-	if !ok || !asksSlaves && !l.store.archiver.IsUsed() {
-		return 0, false
-	}
-	b, _ := q.Beginning(ctx) // after an error, the reader must rather ask than skip
-	if asksSlaves {
-		return b.First, b.IsSupplied()
-	}
-	archive, ok := b.Direct()
-	return archive.First, ok
-}
 
 const (
 	// An answer ends after maxSupplyTime, so that a slow disk gives short answers instead of late ones.
