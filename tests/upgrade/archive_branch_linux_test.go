@@ -46,25 +46,7 @@ func awaitDeletion(t *testing.T, path string) {
 	})
 }
 
-// The catalogue keeps the objects of expired messages, which that release does not know.
-func TestMasterOfRelease06CompletesAnExpiry(t *testing.T) {
-	t.Parallel()
-	dir, bucket, o := archivedOrders(t)
-	before := len(objectsIn(t, bucket))
-	o.Archive.MaxAge = time.Millisecond
-	s := open(t, dir, o)
-	waitfor.Call(t, "the expiry", s.FlushArchive)
-	left := s.Stats().Archive.Objects
-	storetest.Must(t, s.Close())
-	if n := len(objectsIn(t, bucket)); n < before || left >= int64(before) {
-		t.Fatalf("of %d objects %d are used, and %d exist", before, left, n)
-	}
-	lastRelease.run(t, "verify", bucket)
-	newNode(t, dir).start(lastRelease, anyDiskUse, "--archive", bucket+"?grace=1s")
-	waitfor.Equal(t, "the objects", int(left), func() int { return len(objectsIn(t, bucket)) })
-}
-
-func TestMasterOfRelease06AndABranchSpareEachOther(t *testing.T) {
+func TestMasterOfLastReleaseAndABranchSpareEachOther(t *testing.T) {
 	t.Parallel()
 	dir, bucket, o := archivedOrders(t)
 	copied, first := t.TempDir(), objectsIn(t, bucket)[0] // neither will need that object

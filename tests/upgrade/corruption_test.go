@@ -19,14 +19,9 @@ import (
 	"github.com/warmlog/warmlog/replication"
 )
 
-// A slave of release 0.2 cannot store corrupt records. It copies the log once the master has repaired it.
-func TestReleasesCopyRepairedLog(t *testing.T) {
+func TestLastReleaseCopiesARepairedLog(t *testing.T) {
 	t.Parallel()
-	eachRelease(t, copyRepairedLog)
-}
-
-func copyRepairedLog(t *testing.T, old release) {
-	tool := old.tool(t)
+	tool := lastRelease.tool(t)
 	start := func(o replication.Options) (*warmlog.Store, *replication.Node) {
 		s := storetest.Create(t, t.TempDir(), warmlog.Options{Role: getmessage.Slave})
 		node, err := replication.Start(s, o)

@@ -11,13 +11,8 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
-// embeddingReleases are the releases that embed can start, besides the working tree.
-var embeddingReleases = []release{release04, release05, lastRelease}
-
 var embedderBuilds = map[release]func() (string, error){
 	today:       sync.OnceValues(today.buildEmbedder),
-	release04:   sync.OnceValues(release04.buildEmbedder),
-	release05:   sync.OnceValues(release05.buildEmbedder),
 	lastRelease: sync.OnceValues(lastRelease.buildEmbedder),
 }
 
@@ -31,15 +26,7 @@ func (r release) embed(t *testing.T, c nodeproc.Config) *nodeproc.Process {
 }
 
 func (r release) buildEmbedder() (path string, err error) {
-	if !r.isBefore06() { // it has its own version of the package
-		return r.buildProgram("nodeproc")
-	}
-	const service = "internal/testing/nodeproc"
-	files := []string{service + "/service.go"}
-	if r != release04 {
-		files = append(files, service+"/commit.go", service+"/take.go")
-	}
-	return r.buildProgram("nodeproc", files...)
+	return r.buildProgram("nodeproc")
 }
 
 // buildProgram builds a program of testdata with the unpacked source of a release, and some files of the working tree.

@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/base/private"
-	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/internal/testing/nodeproc"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/testport"
@@ -18,26 +16,19 @@ import (
 	embedded "github.com/warmlog/warmlog/node"
 )
 
-// A slave of 0.5 ends the connection for fetches if more than 16 requests are open.
-func TestNewGroupReadsManyQueuesFromASlaveOfARelease(t *testing.T) {
+// A slave ends the connection for fetches if more requests are open than it allows.
+func TestNewGroupReadsManyQueuesFromASlaveOfLastRelease(t *testing.T) {
 	t.Parallel()
-	eachOf(t, []release{release05, lastRelease}, readManyQueuesFrom)
-}
-
-func readManyQueuesFrom(t *testing.T, old release) {
 	const segment, queues, count = 64 << 10, 200, 4
 	o := embedded.Options{ClientAddress: "master"}
 	o.Replication.Listen, o.Store.SegmentSize = testport.Address(t), segment
 	c := embeddedConfig(t)
 	c.Listen, c.Master = testport.Address(t), o.Replication.Listen
-	slave := old.embed(t, c)
+	slave := lastRelease.embed(t, c)
 	master, err := embedded.Open(t.Context(), t.TempDir(), o)
 	storetest.Must(t, err)
 	defer master.Close()
-	waitfor.True(t, "the slave", func() bool {
-		return len(router.ViewOf(master).Router.Known()) > 0 &&
-			private.Of(master.Replication()).Supplier(c.Listen) != nil
-	})
+	waitfor.True(t, "the slave", func() bool { return len(master.Status().Others) > 0 })
 	for i := range queues * count {
 		_, err := master.Append(t.Context(), storetest.Message("orders", int32(i%queues), int64(i/queues), 1024))
 		storetest.Must(t, err)
@@ -50,7 +41,8 @@ func readManyQueuesFrom(t *testing.T, old release) {
 	_, err = master.Store().Retain(t.Context())
 	storetest.Must(t, err)
 
-	supplier, next, left := private.Of(master.Replication()).Supplier(c.Listen), make([]int64, queues), queues*count
+	waitfor.True(t, "the source", func() bool { return len(master.Status().Sources) == 1 })
+	next, left := make([]int64, queues), queues*count
 	errDone := errors.New("all messages are read")
 	handle := func(records []message.View) error {
 		for i := range records {
@@ -72,22 +64,17 @@ func readManyQueuesFrom(t *testing.T, old release) {
 		}
 		return err
 	})
-	if private.Of(master.Replication()).Supplier(c.Listen) != supplier ||
-		master.Store().Stats().Cold.FetchedBytes == 0 {
-		t.Error("the connection for fetches has ended, or was not used")
+	if cold := master.Store().Stats().Cold; cold.FetchedBytes == 0 || cold.FetchFailures > 0 {
+		t.Errorf("the connection for fetches has ended, or was not used: %+v", cold)
 	}
 }
 
-func TestMasterOfAReleaseFetchesFromASlave(t *testing.T) {
+func TestMasterOfLastReleaseFetchesFromASlave(t *testing.T) {
 	t.Parallel()
-	eachOf(t, []release{release05, lastRelease}, fetchAtMasterOf)
-}
-
-func fetchAtMasterOf(t *testing.T, old release) {
 	c, s := embeddedConfig(t), embeddedConfig(t)
 	c.Listen, c.Acks, c.MaxBytes = testport.Address(t), 1, 128<<10
 	s.Listen, s.Master = testport.Address(t), c.Listen
-	master := old.embed(t, c)
+	master := lastRelease.embed(t, c)
 	master.AwaitLeading(today.embed(t, s))
 	for range 8 {
 		storetest.Must(t, master.Append(nodeproc.Message{Topic: "orders", Body: strings.Repeat("x", 40<<10)}))

@@ -36,13 +36,11 @@ func billingOffset(t *testing.T, p *nodeproc.Process) int64 {
 	})
 }
 
-func wantBillingOffset(t *testing.T, p *nodeproc.Process, when string, lowest, highest int64) int64 {
+func wantBillingOffset(t *testing.T, p *nodeproc.Process, when string, want int64) {
 	t.Helper()
-	offset := billingOffset(t, p)
-	if offset < lowest || offset > highest {
-		t.Fatalf("%s the offset is %d, want %d to %d", when, offset, lowest, highest)
+	if offset := billingOffset(t, p); offset != want {
+		t.Fatalf("%s the offset is %d, want %d", when, offset, want)
 	}
-	return offset
 }
 
 func commitAndFlush(t *testing.T, p *nodeproc.Process, offset int64) {
@@ -69,17 +67,13 @@ type mixedPair struct {
 	masterConfig, slaveConfig   nodeproc.Config
 }
 
-// eachMixedPair runs a test with each release as the slave, and as the master. The pair has 30 orders.
+// eachMixedPair runs a test with the last release as the slave, and as the master. The pair has 30 orders.
 func eachMixedPair(t *testing.T, test func(*testing.T, *mixedPair)) {
-	pairs := map[string][2]release{}
-	for _, old := range embeddingReleases {
-		pairs["slave "+string(old)], pairs["master "+string(old)] = [2]release{today, old}, [2]release{old, today}
-	}
-	storetest.Each(t, pairs, func(t *testing.T, releases [2]release) {
+	bothWays(t, func(t *testing.T, ofMaster, ofSlave release) {
 		m, s := embeddedConfig(t), embeddedConfig(t)
 		m.Listen, m.Acks = testport.Address(t), 1
 		s.Listen, s.Acks, s.Master = testport.Address(t), 1, m.Listen
-		p := &mixedPair{releases[0].embed(t, m), releases[1].embed(t, s), releases[0], releases[1], m, s}
+		p := &mixedPair{ofMaster.embed(t, m), ofSlave.embed(t, s), ofMaster, ofSlave, m, s}
 		p.master.AwaitLeading(p.slave)
 		appendOrders(t, p.master)
 		test(t, p)
@@ -103,10 +97,8 @@ func TestOffsetsPassBetweenReleases(t *testing.T) {
 		arrives("a commit at the slave", 9)
 		commitAndFlush(t, p.slave, 12)
 		arrives("a flushed commit at the slave", 12)
-		if p.masterRelease != release04 {
-			putWithCommit(t, p.master, 12, 15)
-			arrives("a commit with results", 15)
-		}
+		putWithCommit(t, p.master, 12, 15)
+		arrives("a commit with results", 15)
 		storetest.Must(t, p.slave.Reset(billingAt(2)))
 		arrives("a reset at the slave", 2)
 		storetest.Must(t, p.slave.DeleteGroup("billing"))
@@ -134,23 +126,18 @@ func TestDurableOffsetsSurviveAPromotionOfTheOtherRelease(t *testing.T) {
 				p.masterConfig, p.slaveConfig = p.slaveConfig, p.masterConfig
 				p.master = p.masterRelease.embed(t, p.masterConfig)
 				storetest.Must(t, p.master.Promote(false))
-				wantBillingOffset(t, p.master, "after the promotion", offset, offset)
+				wantBillingOffset(t, p.master, "after the promotion", offset)
 				p.slave = p.slaveRelease.embed(t, p.slaveConfig)
 				p.master.AwaitLeading(p.slave)
-				wantBillingOffset(t, p.master, "with the former master", offset, offset)
+				wantBillingOffset(t, p.master, "with the former master", offset)
 			}
 		})
 	})
 }
 
-// Release 0.4 does not read the commits in the log. It may repeat their messages after a kill. Whatever a release does
-// with the group, these older commits must not undo it.
-func TestOffsetsGoBackToReleasesAndForwardAgain(t *testing.T) {
+// Whatever the last release does with a group, the older commits in the log must not undo it.
+func TestOffsetsGoBackToLastReleaseAndForwardAgain(t *testing.T) {
 	t.Parallel()
-	eachOf(t, embeddingReleases, goBackAndForward)
-}
-
-func goBackAndForward(t *testing.T, old release) {
 	type change struct {
 		apply func(*testing.T, *nodeproc.Process) error
 		want  int64
@@ -171,36 +158,33 @@ func goBackAndForward(t *testing.T, old release) {
 			t.Parallel()
 			storetest.Each(t, changes, func(t *testing.T, c *change) {
 				config := embeddedConfig(t)
-				p := old.embed(t, config)
+				p := lastRelease.embed(t, config)
 				appendOrders(t, p)
 				storetest.Must(t, p.Commit(billingAt(5)))
 				p.Close()
 
 				p = today.embed(t, config)
-				wantBillingOffset(t, p, "after the upgrade", 5, 5)
+				wantBillingOffset(t, p, "after the upgrade", 5)
 				commitAndFlush(t, p, 10)
 				putWithCommit(t, p, 10, 20)
-				lowest, highest := int64(20), int64(20)
-				if isKilled && old == release04 {
-					lowest = 5
-				}
+				want := int64(20)
 				if isKilled {
 					p.Kill()
 				} else {
 					p.Close()
 				}
 
-				p = old.embed(t, config)
-				lowest = wantBillingOffset(t, p, "after the way back", lowest, highest)
+				p = lastRelease.embed(t, config)
+				wantBillingOffset(t, p, "after the way back", want)
 				if c != nil {
 					storetest.Must(t, c.apply(t, p))
-					lowest, highest = c.want, c.want
+					want = c.want
 				}
 				p.Close()
 
 				for _, when := range []string{"after the second upgrade", "after a kill"} {
 					p = today.embed(t, config)
-					wantBillingOffset(t, p, when, lowest, highest)
+					wantBillingOffset(t, p, when, want)
 					p.Kill()
 				}
 			})

@@ -8,13 +8,13 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
-// An operator upgrades the tool first, and then needs it at the brokers that still run release 0.4.
-func TestToolOperatesBrokersOfRelease04(t *testing.T) {
+// An operator upgrades the tool first, and then needs it at the brokers that still run the last release.
+func TestToolOperatesBrokersOfLastRelease(t *testing.T) {
 	t.Parallel()
 	master, slave := newMember(t, 0), newMember(t, 1)
 	slave.flags = append(slave.flags, "--master-ha", master.ha())
-	master.start(release04)
-	slave.start(release04)
+	master.start(lastRelease)
+	slave.start(lastRelease)
 	master.client().retry(send("Orders", 0, "a", nil))
 	master.client().retry(request(remoting.UpdateAndCreateGroup, `{"groupName":"billing"}`, nil))
 	output := func(n *node, line string) string {
@@ -34,7 +34,6 @@ func TestToolOperatesBrokersOfRelease04(t *testing.T) {
 	want(master, "reset --group billing --topic Orders --queue 0 --to 0", `"offset":0,"lag":1}`)
 	want(master, "lags", `{"group":"billing","topic":"Orders","lag":1,`)
 	want(slave, "reset --group billing --topic Orders --to now", "is a slave")
-	want(master, "in-sync 0 --until-in-sync", "upgrade it")
 	master.kill()
 	waitfor.Text(t, "the link of the slave", `"connected":false`, func() string { return output(slave, "status") })
 	want(slave, "promote", `"role":"master"`)

@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
@@ -54,22 +53,18 @@ func (l *load) shareProgress(master *node) {
 
 func TestStaticPairIsUpgradedNodeByNode(t *testing.T) {
 	t.Parallel()
-	eachRelease(t, upgradeStaticPair)
-}
-
-func upgradeStaticPair(t *testing.T, old release) {
 	a, b := newMember(t, 0), newMember(t, 1)
 	a.flags = append(a.flags, "--replica", b.ha())
 	b.flags = append(b.flags, "--replica", a.ha(), "--master-ha", a.ha())
-	a.start(old)
-	b.start(old)
+	a.start(lastRelease)
+	b.start(lastRelease)
 	l := startLoad(t, a, b)
 	l.wantMaster(a)
 
 	b.start(today) // an old master and a new slave
 	l.wantMaster(a)
 	a.kill() // the old master compares its log with the new slave's
-	a.start(old)
+	a.start(lastRelease)
 	l.wantMaster(a)
 
 	b.promote() // a new master and an old slave
@@ -82,7 +77,7 @@ func upgradeStaticPair(t *testing.T, old release) {
 	l.wantMaster(a)
 	a.start(today)
 	l.wantMaster(a)
-	b.start(old) // the upgrade of the slave is taken back
+	b.start(lastRelease) // the upgrade of the slave is taken back
 	l.finish()
 }
 
@@ -103,27 +98,23 @@ func (r release) cluster(t *testing.T, etcd *etcdtest.Server) (c clusterState, e
 
 func TestElectingClusterIsUpgradedNodeByNode(t *testing.T) {
 	t.Parallel()
-	eachRelease(t, upgradeElectingCluster)
-}
-
-func upgradeElectingCluster(t *testing.T, old release) {
-	old.tool(t)
+	lastRelease.tool(t)
 	etcd := etcdtest.Start(t)
 	nodes := []*node{newMember(t, 1), newMember(t, 2), newMember(t, 3)}
 	a, b, c := nodes[0], nodes[1], nodes[2]
 	for _, n := range nodes {
 		n.flags = append(n.flags, "--lease", "etcd://"+etcd.Address)
 	}
-	a.start(old, "--init")
-	b.start(old)
-	c.start(old)
+	a.start(lastRelease, "--init")
+	b.start(lastRelease)
+	c.start(lastRelease)
 	l := startLoad(t, nodes...)
 	// settle waits until the running nodes are the in-sync set, as the tools of both releases read it.
 	settle := func() *node {
 		t.Helper()
 		running := slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return n.running == nil })
 		l.advance()
-		for _, r := range []release{old, today} {
+		for _, r := range []release{lastRelease, today} {
 			waitfor.State(t, "the in-sync set", func() (string, bool) {
 				state, err := r.cluster(t, etcd)
 				return fmt.Sprint(state, err), state.Leader != nil && len(state.InSync) == len(running)
@@ -156,48 +147,11 @@ func upgradeElectingCluster(t *testing.T, old release) {
 
 	for _, n := range []*node{b, c} { // the upgrade is taken back, and an old node succeeds the new leader
 		if n != upgraded {
-			n.start(old)
+			n.start(lastRelease)
 			settle()
 		}
 	}
-	handOver(upgraded, (*node).stop, old)
+	handOver(upgraded, (*node).stop, lastRelease)
 	settle()
 	l.finish()
-}
-
-// The node of release 0.5 has only one secret. It restarts once, at the beginning of the second round.
-func TestSecretChangesBesideRelease05(t *testing.T) {
-	t.Parallel()
-	for _, releases := range [][2]release{{release05, today}, {today, release05}} {
-		t.Run("master of "+string(releases[0]), func(t *testing.T) { changeSecret(t, releases[0], releases[1]) })
-	}
-}
-
-func changeSecret(t *testing.T, ofMaster, ofSlave release) {
-	release05.tool(t)
-	next := filepath.Join(t.TempDir(), "secret")
-	storetest.Must(t, os.WriteFile(next, []byte("the next one for all brokers"), 0o600))
-	a, b := newMember(t, 0), newMember(t, 1)
-	a.flags = append(a.flags, "--replica", b.ha())
-	b.flags = append(b.flags, "--replica", a.ha(), "--master-ha", a.ha())
-	a.start(ofMaster)
-	b.start(ofSlave)
-	l := startLoad(t, a, b)
-	l.wantMaster(a)
-	old, current := a, b
-	if ofMaster == today {
-		old, current = b, a
-	}
-	current.start(today, "--other-secret-file", next)
-	l.wantMaster(a)
-	old.start(release05, "--secret-file", next)
-	l.wantMaster(a)
-	current.start(today, "--secret-file", next)
-	l.wantMaster(a)
-	l.finish()
-	for _, n := range l.nodes {
-		if log := n.log.String(); strings.Contains(log, "fault=refus") {
-			t.Errorf("%s has reported a refusal: %s", n.release, log)
-		}
-	}
 }

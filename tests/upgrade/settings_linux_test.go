@@ -10,13 +10,8 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
-// Release 0.2 knows no records of settings. It gets the changes as tables, and its own outlast a replay.
 func TestSettingsPassBetweenReleases(t *testing.T) {
 	t.Parallel()
-	eachRelease(t, passSettings)
-}
-
-func passSettings(t *testing.T, old release) {
 	a, b := newMember(t, 0), newMember(t, 1)
 	a.flags = append(a.flags, "--replica", b.ha())
 	b.flags = append(b.flags, "--replica", a.ha(), "--master-ha", a.ha())
@@ -38,7 +33,7 @@ func passSettings(t *testing.T, old release) {
 	const deleted = "No topic"
 
 	a.start(today)
-	b.start(old)
+	b.start(lastRelease)
 	for _, topic := range []string{"Changed", "Early", "Late"} {
 		setQueues(a, topic, 3)
 	}
@@ -63,16 +58,7 @@ func passSettings(t *testing.T, old release) {
 // A master deletes a topic and a group, and a slave of the other release follows. Then both lose that epoch.
 func TestDeletionsPassBetweenReleasesAndAreTakenBack(t *testing.T) {
 	t.Parallel()
-	pairs := map[string][2]release{
-		"slave of 0.5": {today, release05}, "master of 0.5": {release05, today},
-		"slave of the last release": {today, lastRelease}, "master of the last release": {lastRelease, today},
-	}
-	for name, pair := range pairs {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			takeBackDeletions(t, pair[0], pair[1])
-		})
-	}
+	bothWays(t, takeBackDeletions)
 }
 
 func takeBackDeletions(t *testing.T, ofMaster, ofSlave release) {

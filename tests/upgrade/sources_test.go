@@ -7,22 +7,21 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	embedded "github.com/warmlog/warmlog/node"
 )
 
-// Such a slave names no limits and reports no queues, and skips a trim by offset.
-func TestSlaveOfRelease05IsASource(t *testing.T) {
+// The slave also applies a trim of messages that only it has, which it has missed while it was absent.
+func TestSlaveOfLastReleaseIsASource(t *testing.T) {
 	t.Parallel()
 	const segment, count = 64 << 10, 800
 	ctx, o := t.Context(), embedded.Options{ClientAddress: "master"}
 	o.Replication.Listen, o.Store.SegmentSize = testport.Address(t), segment
 	c := embeddedConfig(t)
 	c.Listen, c.Master = testport.Address(t), o.Replication.Listen
-	slave := release05.embed(t, c)
+	slave := lastRelease.embed(t, c)
 	master, err := embedded.Open(ctx, t.TempDir(), o)
 	storetest.Must(t, err)
 	defer master.Close()
@@ -35,9 +34,7 @@ func TestSlaveOfRelease05IsASource(t *testing.T) {
 			copied, err := slave.Read("orders", 0)
 			return err == nil && copied.First == first && copied.End() == count
 		})
-		waitfor.True(t, "the connection for fetches", func() bool {
-			return private.Of(master.Replication()).Supplier(c.Listen) != nil && len(master.Status().Others) > 0
-		})
+		waitfor.True(t, "the slave", func() bool { return len(master.Status().Others) > 0 })
 	}
 	slaveHas(0) // before any limit: the first run of retention could overtake the slave
 	storetest.Must(t, master.Store().SetRetention(warmlog.Retention{MaxBytes: 2 * segment, Interval: time.Hour}))
@@ -63,8 +60,8 @@ func TestSlaveOfRelease05IsASource(t *testing.T) {
 		t.Errorf("a reader gets %v", status)
 	}
 
-	slave = release05.embed(t, c)
-	slaveHas(10)
+	slave = lastRelease.embed(t, c)
+	slaveHas(20)
 	waitfor.Equal(t, "the move", getmessage.OffsetTooSmall, func() getmessage.Status { return get(15) })
 	waitfor.Equal(t, "the message", getmessage.Found, func() getmessage.Status { return get(b.NextOffset) })
 	storetest.Must(t, storetest.Check(&b.Records()[0], "orders", 0, 20))

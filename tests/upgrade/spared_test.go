@@ -1,22 +1,21 @@
 package upgrade_test
 
 import (
-	"os/exec"
-	"strings"
 	"testing"
+	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
 // Release 0.6 does not let records of progress push out a topic without groups while producers are idle.
-func TestUpgradeKeepsTheSegmentsThatTheLastReleaseSpares(t *testing.T) {
+func TestUpgradeKeepsTheSegmentsThatRelease06Spares(t *testing.T) {
 	t.Parallel()
 	const jobs, limit = 1000, 192 << 10
-	tool, dir, ctx := lastRelease.tool(t), t.TempDir(), t.Context()
-	o := storetest.ManualRetention(warmlog.Options{SegmentSize: 16 << 10})
+	dir, ctx := unpack(t, "c77eae7-spared").dir(), t.Context()
+	o := storetest.ManualRetention(warmlog.Options{LockWait: time.Minute})
 	o.Retention.MaxBytes = limit
-	s := storetest.Create(t, dir, o)
+	s := open(t, dir, o)
 	appendTo := func(topic string) {
 		_, err := s.Append(ctx, storetest.Message(topic, 0, 0, 1))
 		storetest.Must(t, err)
@@ -29,20 +28,13 @@ func TestUpgradeKeepsTheSegmentsThatTheLastReleaseSpares(t *testing.T) {
 			storetest.Must(t, s.Trim(ctx, "jobs", 0, off+1))
 		}
 		storetest.Must(t, s.Close())
-		s = storetest.Create(t, dir, o)
+		s = open(t, dir, o)
 		_, err = s.Retain(ctx)
 		storetest.Must(t, err)
 		first, end, err = s.QueueBounds(ctx, "audit", 0)
 		storetest.Must(t, err)
 		return first < end
 	}
-	appendTo("audit")
-	storetest.Must(t, s.Close())
-	add := exec.CommandContext(ctx, tool, "append", dir, "--topic", "jobs")
-	add.Stdin = strings.NewReader(strings.Repeat("job\n", jobs))
-	storetest.Must(t, add.Run())
-
-	s = storetest.Create(t, dir, o)
 	if !workOff() {
 		t.Error("the upgrade has deleted a message")
 	}

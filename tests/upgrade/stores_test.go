@@ -177,21 +177,14 @@ func TestCatEqualsThatOfRelease(t *testing.T) {
 }
 
 // An upgrade can be taken back.
-func TestReleasesReadWhatThisOneWrites(t *testing.T) {
+func TestLastReleaseReadsWhatThisOneWrites(t *testing.T) {
 	t.Parallel()
-	eachRelease(t, readNewWrites)
-}
-
-func readNewWrites(t *testing.T, old release) {
 	eachStore(t, "*-killed", func(t *testing.T, f fixture) {
-		if old.isBefore06() && (f.isOfKind("topics") || f.isOfKind("archive")) {
-			return // headers_test.go and archive_test.go show what such a release does with them
-		}
 		s := open(t, f.dir(), warmlog.Options{})
 		storetest.Append(t, s, "new", 0, 0, 10)
 		storetest.Must(t, s.Close())
-		old.run(t, "verify", f.dir())
-		if !bytes.Equal(old.run(t, "cat", f.dir()), today.run(t, "cat", f.dir())) {
+		lastRelease.run(t, "verify", f.dir())
+		if !bytes.Equal(lastRelease.run(t, "cat", f.dir()), today.run(t, "cat", f.dir())) {
 			t.Error("the release prints other messages")
 		}
 	})

@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"sync"
 	"testing"
 
@@ -19,39 +18,15 @@ import (
 type release string
 
 const (
-	wire1Release release = "4e9b361"
-	firstRelease release = "34fa308" // the first one whose clusters can be upgraded node by node
-	wire5Release release = "353cd65" // 0.3, the first one with version 5 of the replication protocol
-	release04    release = "51f4e1b" // the last one without records of commits, batch keys and holders
-	release05    release = "5e1a8c7" // the last one without an archive, voters, headers and records of deletions
-	lastRelease  release = "c77eae7" // 0.6
-	today        release = "today"   // the working tree
+	lastRelease release = "b48bdf1" // 0.7
+	today       release = "today"   // the working tree
 )
 
-// earlierReleases are those before the last one that can share a cluster and its stores with the working tree.
-var earlierReleases = []release{firstRelease, wire5Release, release04, release05}
-
-// eachRelease runs a test for the earlier releases and the last one.
-func eachRelease(t *testing.T, test func(*testing.T, release)) {
-	eachOf(t, append(slices.Clone(earlierReleases), lastRelease), test)
+// bothWays runs a test with the last release as the master and the working tree as the slave, and the other way round.
+func bothWays(t *testing.T, test func(t *testing.T, ofMaster, ofSlave release)) {
+	pairs := map[string][2]release{"old master": {lastRelease, today}, "old slave": {today, lastRelease}}
+	storetest.Each(t, pairs, func(t *testing.T, pair [2]release) { test(t, pair[0], pair[1]) })
 }
-
-func eachOf(t *testing.T, releases []release, test func(*testing.T, release)) {
-	for _, r := range releases {
-		t.Run(string(r), func(t *testing.T) {
-			t.Parallel()
-			test(t, r)
-		})
-	}
-}
-
-// amendsTables reports whether a release reads and writes the amendments of large tables.
-func (r release) amendsTables() bool {
-	return r != wire1Release && r != firstRelease && r != wire5Release
-}
-
-// isBefore06 reports whether a release lacks what 0.6 has added to stores.
-func (r release) isBefore06() bool { return !r.amendsTables() || r == release04 || r == release05 }
 
 const moduleRoot = "../.."
 

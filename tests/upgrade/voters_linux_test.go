@@ -112,30 +112,3 @@ func TestVotersWithAnArchiveAreUpgradedOneByOne(t *testing.T) {
 	l.finish()
 	today.run(t, "verify", bucket)
 }
-
-// The voter of the last release does not leave its group, so that group stays until the voter is upgraded. The fourth
-// broker has no voter, and takes part in the first election of the next generation.
-func TestVotersHealOnceAllOfThemAreUpgraded(t *testing.T) {
-	t.Parallel()
-	nodes := []*node{newMember(t, 1), newMember(t, 2), newMember(t, 3), newMember(t, 4)}
-	lease := fmt.Sprintf("--lease=raft://%s,%s,%s", nodes[0].voter(), nodes[1].voter(), nodes[2].voter())
-	for i, n := range nodes {
-		if n.flags = append(n.flags, lease); i < 3 {
-			n.flags = append(n.flags, "--voter", n.voter())
-		}
-		n.start(lastRelease, fmt.Sprint("--init=", i == 0))
-	}
-	l := startLoad(t, nodes...)
-	l.awaitCopies(l.advance())
-	for _, n := range nodes[:2] {
-		n.kill()
-	}
-	for _, n := range nodes[:2] {
-		storetest.Must(t, os.RemoveAll(layout.Store(n.dir).VoterDir()))
-		n.start(today)
-	}
-	nodes[2].stop()
-	nodes[2].start(today)
-	l.advance()
-	l.finish()
-}

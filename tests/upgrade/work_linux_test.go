@@ -286,13 +286,6 @@ func TestValuesInEtcdAreContinued(t *testing.T) {
 	})
 }
 
-func TestWorkOfEarlierReleases(t *testing.T) {
-	t.Parallel()
-	eachOf(t, earlierReleases, func(t *testing.T, old release) {
-		succeed(t, fixtureIn(t, leaveWork(t, old)), broker.Options{}).finishWork()
-	})
-}
-
 func TestWorkOfLastRelease(t *testing.T) {
 	t.Parallel()
 	root := leaveWork(t, lastRelease)

@@ -1,7 +1,6 @@
 package upgrade_test
 
 import (
-	"fmt"
 	"testing"
 
 	"github.com/warmlog/warmlog"
@@ -10,15 +9,11 @@ import (
 
 // Writers without a pause keep many appends waiting for the slave. The stream then has many records, acknowledgements
 // and moves of the high watermark under way, which each release groups in its own way.
-func TestReleasesLeadAndFollowWithManyWriters(t *testing.T) {
+func TestLastReleaseLeadsAndFollowsWithManyWriters(t *testing.T) {
 	t.Parallel()
-	eachRelease(t, func(t *testing.T, old release) {
-		for _, p := range []struct{ master, slave release }{{old, today}, {today, old}} {
-			for _, durability := range []string{"--flushed=false", "--flushed=true"} {
-				t.Run(fmt.Sprint(p.master, " leads ", durability), func(t *testing.T) {
-					confirmManyWriters(t, p.master, p.slave, durability)
-				})
-			}
+	bothWays(t, func(t *testing.T, ofMaster, ofSlave release) {
+		for _, durability := range []string{"--flushed=false", "--flushed=true"} {
+			t.Run(durability, func(t *testing.T) { confirmManyWriters(t, ofMaster, ofSlave, durability) })
 		}
 	})
 }
