@@ -9,7 +9,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/layout"
 )
 
-// A key that deletes messages can have two readings. Earlier releases have applied it as it is written, and RocketMQ
+// A key that deletes messages can have two readings: the value as it is written, and that of RocketMQ, which
 // bounds it or ignores it. A store may have been kept under either reading, so the one that keeps more applies.
 
 // The keys of RocketMQ that decide when messages are deleted or refused.

@@ -127,7 +127,7 @@ func TestReadingThatKeepsMoreApplies(t *testing.T) {
 			"retention=1h0m0s disk-limits=[1,2,3]", ""})
 }
 
-// The limits stay as in release 0.3. The warning offers two lines, each of which must end it.
+// The limits stay as they are written. The warning offers two lines, each of which must end it.
 func TestRefusalBeforeDeletionKeepsMessages(t *testing.T) {
 	for _, c := range []struct{ file, deletes, keeps, limits string }{
 		{"diskSpaceCleanForciblyRatio=95", "diskSpaceCleanForciblyRatio=85", "75,95,90", "75,85,90"},

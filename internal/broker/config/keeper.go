@@ -50,8 +50,8 @@ func NewKeeper(configured Settings, given Given) *Keeper {
 	return k
 }
 
-// SetAsWritten passes [File.AsWritten], before Load. Earlier releases have saved these values as the origins of
-// changes. Without them an upgrade would drop those changes, such as a longer retention.
+// SetAsWritten passes [File.AsWritten], before Load. The file has these values as the origins of changes, and not
+// those that apply. Without them Load would drop saved changes, such as a longer retention.
 func (k *Keeper) SetAsWritten(values Properties) { k.asWritten = values }
 
 // Now returns the settings that are in effect. The caller must not change them.

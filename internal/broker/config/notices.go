@@ -118,8 +118,8 @@ func (n *notices) addText(p Property) {
 	}
 }
 
-// addRole reports the files in which RocketMQ finds another role, or waits for fewer slaves. Such a broker keeps the
-// role that it had in earlier releases: a slave that became a master by an upgrade would be a second one.
+// addRole reports the files in which RocketMQ finds another role, or waits for fewer slaves. Such a broker does not
+// take RocketMQ's role: a slave that became a master at a restart would be a second one.
 func (n *notices) addRole(in source, s *Settings) {
 	if in.hasLease {
 		return

@@ -35,8 +35,8 @@ type Key struct {
 	set  func(value string) error
 }
 
-// lenient makes a key pass over a value that it cannot parse, as RocketMQ does. It is for keys that release 0.3 has
-// ignored, and so accepted with any value.
+// lenient makes a key pass over a value that it cannot parse, as RocketMQ does. It is for keys whose wrong
+// value does no harm, so that a file which has one still starts its broker.
 func (k Key) lenient() Key {
 	set := k.set
 	k.set = func(value string) error {
