@@ -189,7 +189,15 @@ func TestPasswordFilesOfWindows(t *testing.T) {
 			t.Errorf("%q: %+v, %v", content, got, err)
 		}
 	}
-	for _, content := range []string{"", "admin", "a:b\nc:d", "a:b\rc:d", asUTF16("a:b")[2:]} {
+	for content, want := range map[string]string{
+		"a:b\xe9\xff\n": "b\xe9\xff", "\ufeffa:b\xe9\r\n": "b\xe9", "\xfe\xff\x00a\x00:\x00\xe9\x00\n": "é",
+		asUTF16("a:二\ufffd"): "二\ufffd",
+	} {
+		if _, got, err := readLogin(writeTemp(t, content)); err != nil || got != want {
+			t.Errorf("%q has the password %q, %v; want %q", content, got, err, want)
+		}
+	}
+	for _, content := range []string{"", "admin", "a:b\nc:d", "a:b\rc:d", asUTF16("a:b")[2:], asUTF16("a:b") + "\n"} {
 		if _, _, err := readLogin(writeTemp(t, content)); err == nil {
 			t.Errorf("%q is accepted", content)
 		}

@@ -33,13 +33,44 @@ func refuses[T any](t *testing.T, parse func(string) (T, error), reason string, 
 	}
 }
 
+// The manual and the help show these spellings, so command lines and files depend on their values.
+func TestDocumentedSpellingsKeepTheirValues(t *testing.T) {
+	accepts(t, typed.ParseSize, map[string]int64{
+		"0": 0, "4096": 4096, "1000000": 1_000_000, "64k": 64 << 10, "1KiB": 1 << 10, "4MiB": 4 << 20,
+		"512MB": 512 << 20, "512MiB": 512 << 20, "1GiB": 1 << 30, "1.5GiB": 3 << 29, "1.5G": 3 << 29, "20G": 20 << 30,
+		"100g": 100 << 30,
+	})
+	accepts(t, typed.ParseRate, map[string]int64{"0": 0, "50MB": 50 << 20, "50MB/s": 50 << 20, "1.5GiB/s": 3 << 29})
+	accepts(t, typed.ParseDuration, map[string]time.Duration{
+		"0": 0, "500ms": 500 * time.Millisecond, "30s": 30 * time.Second, "80s": 80 * time.Second,
+		"5m": 5 * time.Minute, "12h": 12 * time.Hour, "1d": day, "3d": 3 * day, "1d12h": 36 * time.Hour,
+		"90d": 90 * day, "180d": 180 * day,
+	})
+}
+
+// A broker saves a changed setting in the form of Flag.String.
+func TestSavedValuesComeBackExactly(t *testing.T) {
+	accepts(t, typed.ParseDuration, map[string]time.Duration{
+		"0s": 0, "720h0m0s": 30 * day, "1.5s": 1500 * time.Millisecond, "1.001µs": 1001,
+		"2562047h47m16.854775807s": math.MaxInt64,
+	})
+	accepts(t, typed.ParseSize, map[string]int64{"9007199254740993": 1<<53 + 1, "9223372036854775807": math.MaxInt64})
+	rapid.Check(t, func(r *rapid.T) {
+		want := time.Duration(rapid.Int64().Draw(r, "n"))
+		if d, err := typed.ParseDuration(typed.Duration(new(time.Duration), want).String()); err != nil || d != want {
+			r.Errorf("duration %d came back as %d, %v", want, d, err)
+		}
+	})
+}
+
 func TestSizesHaveUnits(t *testing.T) {
 	accepts(t, typed.ParseSize, map[string]int64{
 		"0": 0, "-1": -1, "65536": 65536, "0x1b": 27, "010": 8, "1_000": 1000, " 7 ": 7, "7B": 7, "7 bytes": 7,
 		"4g": 4 << 30, "1GiB": 1 << 30, "512 MB": 512 << 20, "1.5G": 3 << 29, "64Ki": 64 << 10, "2tb": 2 << 40,
-		"010k": 10 << 10, ".5k": 512, "1.1k": 1126, "7E": 7 << 60,
+		"010k": 10 << 10, ".5k": 512, "1.1k": 1126, "7E": 7 << 60, "9007199254740993B": 1<<53 + 1,
 	})
-	refuses(t, typed.ParseSize, "not a size", "", "g", "1.5", "1.5B", "1,5G", "1,024", "-1k", "1e3", "4x", "1g1m")
+	refuses(t, typed.ParseSize, "not a size", "", "g", "1.5", "1.5B", "1,5G", "1,024", "-1k", "1e3", "4x", "1g1m",
+		"NaN", "Inf", "nan k", "inf k")
 	refuses(t, typed.ParseSize, "too large", "8E", "9223372036854775808", "99999999999999999999k")
 }
 
