@@ -95,18 +95,12 @@ func TestSettingsOfRocketMQStayUnchanged(t *testing.T) {
 	}
 }
 
-// A broker of release 0.4 has its faults among its figures. They can contain what a peer has sent.
+// A fault can contain what a peer has sent.
 func TestStatusShowsFaultsAsText(t *testing.T) {
 	t.Parallel()
-	answers := map[int32]string{
-		remoting.GetBrokerHAStatus: `{"master":true}`,
-		remoting.GetBrokerConfig:   "inSyncReplicas=1",
-		remoting.GetBrokerRuntimeInfo: `{"table":{"brokerVersionDesc":"warmlog","logEpoch":"1",` +
-			`"commitLogMaxOffset":"0","fault1":"refusing: \u001b[2J\nrole slave"}}`,
-	}
-	address := serveWith(t, func(r *remoting.Request) {
-		_ = r.Ticket().Answer(&remoting.Command{Body: []byte(answers[r.Code])})
-	})
+	const state = `{"master":true,"warmlog":{"role":"master",` +
+		`"faults":[{"name":"refusing","text":"refusing: \u001b[2J\nrole slave"}]}}`
+	address := serveWith(t, func(r *remoting.Request) { _ = r.Ticket().Answer(&remoting.Command{Body: []byte(state)}) })
 	for line, want := range map[string]string{
 		"status": `refusing: \x1b[2J\nrole slave`, "status --json": `"faults":[{"name":"refusing",`,
 	} {

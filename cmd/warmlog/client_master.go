@@ -40,9 +40,8 @@ func (a *app) follow(ctx context.Context, slave *client) (*client, error) {
 	case err != nil || s.Master == nil: // RocketMQ does not name its master
 		return nil, slave.referToMaster()
 	case s.Master.Address == "" && s.Master.Connected:
-		return nil, fmt.Errorf("the broker at %s is a slave, and has not learned the address of its master: run the "+
-			"command at its master; if the slave has release 0.4 or an earlier one, you can also upgrade it",
-			slave.address)
+		return nil, fmt.Errorf("the broker at %s is a slave, and has not learned the address of its master: "+
+			"run the command at its master", slave.address)
 	case s.Master.Address == "":
 		return nil, fmt.Errorf("the broker at %s is a slave, and cannot name its master (%s): "+
 			"run the command at its master, or again when it has one", slave.address, s.State)

@@ -1,27 +1,20 @@
 package main
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/broker/config"
 	"github.com/warmlog/warmlog/internal/broker/groupstate"
 )
 
-// haStatus is the answer to GET_BROKER_HA_STATUS. Release 0.4 and RocketMQ send only RocketMQ's members.
+// haStatus is the answer to GET_BROKER_HA_STATUS. A broker of RocketMQ sends no Own.
 type haStatus struct {
 	Own      *groupstate.State `json:"warmlog"`
 	IsMaster bool              `json:"master"`
-	Slaves   []struct {
-		Address string `json:"addr"`
-		Behind  int64  `json:"diff"`
-		InSync  bool   `json:"inSync"`
-	} `json:"haConnectionInfo"`
-	Link struct {
+	Link     struct {
 		Address   string `json:"masterAddr"`
 		Connected bool   `json:"activated"`
 	} `json:"haClientRuntimeInfo"`
@@ -74,65 +67,8 @@ func (c *client) state() (*groupstate.State, error) {
 		return nil, err
 	}
 	s, err := c.parseHAStatus(answer)
-	if err != nil || s.Own != nil {
-		return s.Own, err
+	if err == nil && s.Own == nil {
+		err = fmt.Errorf("the server at %s is no broker of warmlog, or too old for this tool: use mqadmin", c.address)
 	}
-	return c.stateOfRelease04(&s)
-}
-
-// isOfRelease04 reports whether a state is that of a broker which does not report all of it.
-func isOfRelease04(s *groupstate.State) bool { return s.Conditions == nil }
-
-// stateOfRelease04 completes RocketMQ's members with the figures and the settings of the broker.
-func (c *client) stateOfRelease04(ha *haStatus) (*groupstate.State, error) {
-	figures, err := c.figures()
-	if err != nil {
-		return nil, err
-	}
-	if figures["brokerVersionDesc"] != "warmlog" {
-		return nil, fmt.Errorf("the server at %s is no broker of warmlog: use mqadmin for RocketMQ", c.address)
-	}
-	answer, err := c.ask(newRequest(remoting.GetBrokerConfig, nil))
-	if err != nil {
-		return nil, err
-	}
-	settings, err := config.Parse(answer.Body)
-	if err != nil {
-		return nil, c.malformed(err)
-	}
-	s := &groupstate.State{
-		Cluster: settings.Get("brokerClusterName"), Broker: settings.Get("brokerName"), Role: groupstate.Master,
-		Accepts: figures["acceptsMessages"] != "false", State: cmp.Or(figures["replicationState"], "accepts messages"),
-		Loss: figures["promotionLoss"], Slaves: []groupstate.Peer{}, Faults: []groupstate.Problem{},
-	}
-	_, err = fmt.Sscan(figures["logEpoch"]+" "+figures["commitLogMaxOffset"]+" "+settings.Get("inSyncReplicas"),
-		&s.Epoch, &s.LogEnd, &s.Acks)
-	if err != nil {
-		return nil, c.malformed(fmt.Errorf("logEpoch, commitLogMaxOffset or inSyncReplicas: %w", err))
-	}
-	s.Acks-- // RocketMQ counts the master
-	if !ha.IsMaster {
-		s.Role, s.Master = groupstate.Slave, &groupstate.Peer{HAAddress: ha.Link.Address, Connected: ha.Link.Connected}
-	}
-	for _, slave := range ha.Slaves {
-		s.Slaves = append(s.Slaves,
-			groupstate.Peer{HAAddress: slave.Address, Connected: true, InSync: &slave.InSync, Behind: &slave.Behind})
-	}
-	for i := 1; figures[fmt.Sprint("fault", i)] != ""; i++ {
-		text := figures[fmt.Sprint("fault", i)]
-		name, _, _ := strings.Cut(text, " ")
-		s.Faults = append(s.Faults, groupstate.Problem{Name: strings.TrimSuffix(name, ":"), Text: text})
-	}
-	return s, nil
-}
-
-// figures returns the table of GET_BROKER_RUNTIME_INFO.
-func (c *client) figures() (map[string]string, error) {
-	answer, err := c.ask(newRequest(remoting.GetBrokerRuntimeInfo, nil))
-	if err != nil {
-		return nil, err
-	}
-	var info struct{ Table map[string]string }
-	err = json.Unmarshal(answer.Body, &info)
-	return info.Table, c.malformed(err)
+	return s.Own, err
 }

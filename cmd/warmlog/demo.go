@@ -93,7 +93,6 @@ With --dir the master's store is kept; the directory must be new or empty.`,
 	flags.Var(typed.Size(&d.Body, 1024), "body", "`size` of a message body")
 	flags.Var(typed.Size(&d.Memory, 64<<20), "memory",
 		"`size` of the end of the log that is in memory, and the threshold")
-	a.deprecatedDemoFlags(cmd)
 	cmd.AddCommand(a.demoFailover(), a.demoArchive())
 	return cmd
 }

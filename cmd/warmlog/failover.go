@@ -24,16 +24,14 @@ const (
 	retryPause      = 5 * time.Millisecond
 )
 
-// failoverLoad decides how soon the slow consumer is sent to the slave.
-type failoverLoad struct {
-	threshold int64         // bytes; the master sends consumers that are farther behind to the slave
-	interval  time.Duration // between two messages of the producer
-}
+// The load decides how soon the slow consumer is sent to the slave.
+const (
+	failoverThreshold = 2 << 20            // bytes; the master sends consumers that are farther behind to the slave
+	failoverInterval  = time.Second / 2000 // between two messages of the producer
 
-// timeout returns how long a phase may wait for the consumer, which may first have to fall behind by the threshold.
-func (l failoverLoad) timeout() time.Duration {
-	return failoverTimeout + 2*time.Duration(l.threshold/failoverBody)*l.interval
-}
+	// phaseTimeout is how long a phase may wait for the consumer, which may first have to fall behind by the threshold.
+	phaseTimeout = failoverTimeout + 2*(failoverThreshold/failoverBody)*failoverInterval
+)
 
 // failoverJSON is the last line that demo failover prints with --json.
 type failoverJSON struct {
@@ -49,7 +47,6 @@ type failoverJSON struct {
 
 func (a *app) demoFailover() *cobra.Command {
 	var phase time.Duration
-	load := failoverLoad{threshold: 2 << 20, interval: time.Second / 2000}
 	cmd := &cobra.Command{
 		Use:   "failover",
 		Short: "Kill a master, let the brokers elect another, and count lost messages",
@@ -67,18 +64,16 @@ if a message was lost.`,
 			if phase <= 0 {
 				return misuse{errors.New("--phase must be positive")}
 			}
-			return a.runFailover(cmd.Context(), phase, load)
+			return a.runFailover(cmd.Context(), phase)
 		},
 	}
 	cmd.Flags().Var(typed.Duration(&phase, 3*time.Second), "phase", "minimum duration of each phase")
-	a.deprecatedFailoverFlags(cmd, &load)
 	return cmd
 }
 
 // failover is one run of the demo.
 type failover struct {
 	app    *app
-	load   failoverLoad
 	group  demoGroup
 	began  time.Time
 	pause  time.Duration // of the producer, after the kill
@@ -92,13 +87,13 @@ type failover struct {
 	from     [2]int64        // messages by the role of their broker: demoMaster or demoSlave; guarded by mu
 }
 
-func (a *app) runFailover(ctx context.Context, phase time.Duration, load failoverLoad) (err error) {
+func (a *app) runFailover(ctx context.Context, phase time.Duration) (err error) {
 	dir, err := os.MkdirTemp("", "warmlog-demo-")
 	if err != nil {
 		return err
 	}
-	f := failover{app: a, load: load, began: time.Now(), received: map[uint64]bool{}}
-	f.group.dir, f.group.threshold = dir, load.threshold
+	f := failover{app: a, began: time.Now(), received: map[uint64]bool{}}
+	f.group.dir = dir
 	defer func() {
 		f.group.kill()
 		err = errors.Join(err, os.RemoveAll(dir))
@@ -159,7 +154,7 @@ func (f *failover) play(ctx context.Context, phase time.Duration) error {
 	f.slow.Store(true)
 	f.paced.Store(true)
 	f.printEvent(fmt.Sprintf("the consumer becomes slow; when it is %s behind, the master sends it to the slave",
-		size(f.load.threshold)))
+		size(failoverThreshold)))
 	if err := f.awaitConsumer(ctx, phase, demoSlave); err != nil {
 		return err
 	}
@@ -220,8 +215,8 @@ func (f *failover) wait(ctx context.Context, atLeast time.Duration, what string,
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if time.Since(began) > atLeast+f.load.timeout() {
-			return fmt.Errorf("%s has not happened within %v", what, f.load.timeout())
+		if time.Since(began) > atLeast+phaseTimeout {
+			return fmt.Errorf("%s has not happened within %v", what, phaseTimeout)
 		}
 	}
 	return nil
@@ -304,7 +299,7 @@ func (c *brokerClient) close() {
 func (f *failover) produce(ctx context.Context) {
 	var c brokerClient
 	defer c.close()
-	tick := time.NewTicker(f.load.interval)
+	tick := time.NewTicker(failoverInterval)
 	defer tick.Stop()
 	for ctx.Err() == nil {
 		<-tick.C
@@ -362,7 +357,7 @@ func (f *failover) consume(ctx context.Context) {
 // process takes four times as long for n messages as the producer.
 func (f *failover) process(ctx context.Context, n int) {
 	goal := f.sent.Load() + 4*int64(n)
-	time.Sleep(4 * time.Duration(n) * f.load.interval)
+	time.Sleep(4 * time.Duration(n) * failoverInterval)
 	for f.paced.Load() && f.sent.Load() < goal && ctx.Err() == nil {
 		time.Sleep(retryPause)
 	}

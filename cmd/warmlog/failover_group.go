@@ -27,12 +27,11 @@ const anyLocalPort = "127.0.0.1:0"
 // demoGroup is the two brokers and the arbiter of demo failover. A broker is identified by its index, which is one
 // less than its id.
 type demoGroup struct {
-	dir       string
-	threshold int64
-	voters    []string // of the brokers, and then of the arbiter
-	brokers   [2]demoProcess
-	at        [2]servingJSON // set by the first start
-	arbiter   demoProcess
+	dir     string
+	voters  []string // of the brokers, and then of the arbiter
+	brokers [2]demoProcess
+	at      [2]servingJSON // set by the first start
+	arbiter demoProcess
 
 	master atomic.Int32 // the broker that was elected last
 	inSync atomic.Int32 // the size of the in-sync set
@@ -82,7 +81,7 @@ func (g *demoGroup) startBroker(i int) error {
 	line, err := g.brokers[i].start(append(g.commandLine("serve", i),
 		"--broker-id", strconv.Itoa(i+1), "--init="+strconv.FormatBool(isFirstStart && i == 0),
 		"--listen", cmp.Or(at.Address, anyLocalPort), "--ha", cmp.Or(at.HA, anyLocalPort), "--name-service=",
-		"--threshold", strconv.FormatInt(g.threshold, 10), "--segment-size", strconv.Itoa(demoSegmentSize),
+		"--threshold", strconv.Itoa(failoverThreshold), "--segment-size", strconv.Itoa(demoSegmentSize),
 		"--disk-limits=0"))
 	if err == nil && isFirstStart {
 		err = json.Unmarshal(line, at)

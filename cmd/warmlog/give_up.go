@@ -56,7 +56,7 @@ func (a *app) runGiveUp(c *client, name string, force bool) error {
 		answer, err = c.ask(request)
 	}
 	if isRefusal(err, remoting.NotSupported) {
-		return fmt.Errorf("the server at %s waits for no node: it is warmlog 0.5 or earlier, or no broker", c.address)
+		return fmt.Errorf("the server at %s waits for no node: it is no broker of warmlog, or too old", c.address)
 	} else if err != nil {
 		return err
 	}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"strconv"
 
@@ -67,8 +66,6 @@ func (a *app) runInSync(c *client, f *inSyncFlags, slaves int) error {
 		return err
 	case before.Role == groupstate.Slave && !f.atSlave:
 		return fmt.Errorf("%w; if you are about to promote this slave, set --slave", c.referToMaster())
-	case f.until && isOfRelease04(before):
-		return errors.New("a broker of release 0.4 cannot restore the number: upgrade it, or omit --until-in-sync")
 	}
 	change := fmt.Sprint("in-sync=", slaves)
 	if f.until {

@@ -17,8 +17,7 @@ import (
 
 type masterFlags struct {
 	nodeFlags
-	input   inputFlags
-	ignored ignoredMasterFlags
+	input inputFlags
 }
 
 // listeningJSON is the first line that master prints.
@@ -65,7 +64,6 @@ others: after a power cut, or with a new disk. It waits for them if it may lack 
 		"--ha `addresses` of slaves that may have messages this store lacks; can be repeated")
 	flags.Lookup("accept-loss").Usage = "start with missing log segments, and without replicas that are " +
 		"not reachable; messages that only they have are lost"
-	a.deprecatedMasterFlags(cmd, &f.ignored)
 	_ = cmd.MarkFlagRequired("ha")
 	return cmd
 }
@@ -80,7 +78,7 @@ func (f *masterFlags) check(changed func(name string) bool) error {
 	case f.node.Acks == 0 && f.node.AckFlushed:
 		return errors.New("--ack-flushed requires --acks")
 	}
-	return errors.Join(f.input.check(changed), f.nodeFlags.check(changed), f.ignored.check(f.node.Acks))
+	return errors.Join(f.input.check(changed), f.nodeFlags.check(changed))
 }
 
 func (a *app) runMaster(ctx context.Context, f *masterFlags) error {

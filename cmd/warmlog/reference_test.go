@@ -27,7 +27,6 @@ const referenceHead = `# Commands
 
 This page has the help of each command. A flag that several commands share is described once. In a checkout,
 ` + "`go run ./cmd/warmlog`" + ` runs the tool without installing it.
-A deprecated flag is only named here. If you use one, the command prints a warning that says what replaces it.
 For completion in your shell, see ` + "`warmlog completion --help`" + `.
 
 Results go to standard output, errors and notes to standard error. The exit code is 0 for success, 1 if a command fails
@@ -101,23 +100,19 @@ func flagOwners(all []*cobra.Command) map[flagHelp]*cobra.Command {
 	return owners
 }
 
-// referenceSection returns the help of a command, including its hidden flags. It only names those that are deprecated
-// or described elsewhere.
+// referenceSection returns the help of a command, including its hidden flags. It only names those that are
+// described elsewhere.
 func referenceSection(cmd *cobra.Command, owners map[flagHelp]*cobra.Command) string {
 	var own pflag.FlagSet
 	named := map[string][]string{} // by the beginning of their line
 	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
-		var label string
-		switch owner := owners[helpOf(f)]; {
-		case strings.HasPrefix(f.Usage, "deprecated"):
-			label = "Deprecated"
-		case owner != cmd:
-			label = "As in " + referenceLink(owner, owner.Name())
-		default:
+		owner := owners[helpOf(f)]
+		if owner == cmd {
 			f.Hidden = false
 			own.AddFlag(f)
 			return
 		}
+		label := "As in " + referenceLink(owner, owner.Name())
 		named[label] = append(named[label], "`--"+f.Name+"`")
 	})
 	help := cmd.UseLine() + "\n\n" + strings.TrimSpace(cmd.Long) + "\n"

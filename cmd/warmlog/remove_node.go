@@ -47,7 +47,7 @@ func (a *app) runRemoveNode(c *client, node string) error {
 	request.Fields.Set("node", node)
 	_, err = c.change(request, "warmlog status lists the slaves")
 	if isRefusal(err, remoting.NotSupported) {
-		return fmt.Errorf("the server at %s removes no node: it is warmlog 0.5 or earlier, or no broker", c.address)
+		return fmt.Errorf("the server at %s removes no node: it is no broker of warmlog, or too old", c.address)
 	} else if err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
-// 0.3 has read 12 hours in the file, and saved that as the origin of a change.
+// The saved origin of a change is the value as the file has it, 12 hours, and not the value that applies.
 func TestChangeOutlastsAnotherReadingOfTheSameFile(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

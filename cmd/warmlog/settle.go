@@ -67,7 +67,7 @@ func awaitedSlaves(before, now *groupstate.State) (names []string) {
 	}
 	return slices.DeleteFunc(names, func(name string) bool {
 		isBack := func(p groupstate.Peer) bool { return p.Node == name && isInSync(p) }
-		return name == "" || slices.ContainsFunc(now.Slaves, isBack) // RocketMQ and release 0.4 report no names
+		return name == "" || slices.ContainsFunc(now.Slaves, isBack) // a slave of RocketMQ has no name
 	})
 }
 

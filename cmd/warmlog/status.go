@@ -31,9 +31,6 @@ TLS. With access control the user needs Get on the cluster.`,
 				if err != nil {
 					return err
 				}
-				if isOfRelease04(s) {
-					a.note("a broker of release 0.4 does not report its conditions, or slaves that are away")
-				}
 				return a.printState(s)
 			})
 		},
@@ -90,7 +87,7 @@ func (a *app) printPeers(role groupstate.Role, peers []groupstate.Peer) error {
 	printf(w, "\n%s\taddress\tlink\tslave lacks\n", role)
 	for _, p := range peers {
 		behind := "unknown"
-		if p.Behind != nil && p.Connected { // release 0.5 reports the last figure of a lost connection
+		if p.Behind != nil {
 			behind = size(*p.Behind)
 		}
 		printf(w, "%s\t%s\t%s\t%s\n",

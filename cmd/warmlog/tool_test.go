@@ -312,7 +312,7 @@ func TestExitCodes(t *testing.T) {
 			master
 			master --dir NEW
 			master --dir NEW --ha nonsense
-			master --dir NEW --ha :0 --degrade
+			master --dir NEW --ha :0 --ack-flushed
 			master --dir NEW --ha :0 --topic a/b
 			master --dir NEW --ha :0 --tls-cert STORE/nothing
 			replicate --dir NEW

@@ -64,7 +64,7 @@ func TestTopicsAreCreatedChangedAndDeleted(t *testing.T) {
 	}
 }
 
-// Release 0.3 has stored the attribute without applying it.
+// A stored topic can have the attribute without the member that makes it count.
 func TestRetentionWithoutEffectIsNotListed(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -21,8 +21,7 @@ func trimAtBroker(c *client, request purge.Request) (*purge.Result, error) {
 		answer, err = c.change(newRequest(purge.RequestCode, body), "--dry-run shows what is left")
 	}
 	if isRefusal(err, remoting.NotSupported) {
-		return nil, fmt.Errorf("the server at %s cannot trim: if it is a broker of warmlog 0.4 or earlier, "+
-			"upgrade it; a name service or RocketMQ has no such request", c.address)
+		return nil, fmt.Errorf("the server at %s cannot trim: it is a name service, RocketMQ, or too old", c.address)
 	}
 	if err != nil {
 		return nil, err

@@ -107,7 +107,7 @@ func TestTrimWithASlave(t *testing.T) {
 	})
 }
 
-func TestTrimTellsToUpgradeAServerWithoutTheRequest(t *testing.T) {
+func TestTrimFailsAtAServerWithoutTheRequest(t *testing.T) {
 	address := serveWith(t, nil) // answers each request with NotSupported
-	wantTrimRefused(t, exitFailed, "upgrade it", at(address, "--topic orders --below 1")...)
+	wantTrimRefused(t, exitFailed, "cannot trim", at(address, "--topic orders --below 1")...)
 }
