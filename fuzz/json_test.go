@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/base/fastjson"
-	"github.com/warmlog/warmlog/internal/base/typed"
+	"github.com/warmlog/warmlog/internal/base/textfile"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
 )
@@ -126,20 +126,20 @@ func checkStandard(t *testing.T, b []byte) {
 // checkTable checks the result for a file without a backup.
 func checkTable(t *testing.T, path string, b []byte, got *loaded) {
 	t.Helper()
+	text, textErr := textfile.Decode(b)
 	if got.err != nil {
 		var corruption *message.CorruptionError
 		if !errors.As(got.err, &corruption) || !errors.Is(got.err, message.ErrCorrupt) || !errors.Is(got.err, progress.ErrNoGoodCopy) ||
-			corruption.File != path || corruption.Offset < 0 || corruption.Offset > int64(len(b)) || got.table != nil {
+			corruption.File != path || corruption.Offset < 0 || corruption.Offset > int64(len(text)) || got.table != nil {
 			t.Fatalf("%v", got.err)
 		}
 		return
 	}
-	if got.origin.Path != path || got.origin.Why != nil || got.origin.Skipped < 0 || got.origin.SkippedAt < 0 || got.origin.SkippedAt >= int64(len(b)) {
+	if got.origin.Path != path || got.origin.Why != nil || got.origin.Skipped < 0 || got.origin.SkippedAt < 0 || got.origin.SkippedAt >= int64(len(text)) {
 		t.Fatalf("%+v of %d bytes", got.origin, len(b))
 	}
-	text, err := typed.DecodeText(b)
-	if err != nil {
-		t.Fatalf("a table from invalid text: %v", err)
+	if textErr != nil {
+		t.Fatalf("a table from invalid text: %v", textErr)
 	}
 	std, err := fastjson.Standard(nil, text)
 	if err != nil {

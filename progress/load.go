@@ -8,7 +8,7 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/warmlog/warmlog/internal/base/typed"
+	"github.com/warmlog/warmlog/internal/base/textfile"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -36,7 +36,7 @@ type Origin struct {
 	Path      string // of the file or its backup
 	Why       error  // why the backup was used, or nil if it was not
 	Skipped   int    // invalid entries that were ignored: see [Offsets]
-	SkippedAt int64  // byte of the file where the first of them begins
+	SkippedAt int64  // byte of its text, in UTF-8 without a mark, where the first of them begins
 }
 
 // String describes the origin for a log.
@@ -83,34 +83,30 @@ func readFile[T any](path string, decode func(*cursor) (*T, error)) (*T, Origin,
 	if err != nil {
 		return nil, Origin{}, err
 	}
-	src, err := typed.DecodeText(data)
+	src, err := textfile.Decode(data)
 	if err != nil {
 		return nil, Origin{}, &message.CorruptionError{File: path, Err: fmt.Errorf("%w: %w", ErrNotJSON, err)}
 	}
 	c, err := newCursor(path, src)
 	if err != nil {
-		return nil, Origin{}, locate(err, data, src)
+		return nil, Origin{}, locate(err, src)
 	}
 	v, err := decode(c)
 	if err != nil {
-		return nil, Origin{}, locate(err, data, src)
+		return nil, Origin{}, locate(err, src)
 	}
-	from := Origin{Path: path, Skipped: c.skipped}
-	if c.skipped > 0 {
-		from.SkippedAt = typed.SourceOffset(data, src, c.skippedAt)
-	}
-	return v, from, nil
+	return v, Origin{Path: path, Skipped: c.skipped, SkippedAt: c.skippedAt}, nil
 }
 
-// locate adds line and column to an error in the text of a file, and converts its offset to one in the file's data.
-func locate(err error, data, text []byte) error {
+// locate adds line and column to an error in the text of a file. Its offset is one in that text, too.
+func locate(err error, text []byte) error {
 	var c *message.CorruptionError
 	if !errors.As(err, &c) {
 		return err
 	}
 	return &message.CorruptionError{
-		File: c.File, Offset: typed.SourceOffset(data, text, c.Offset),
-		Err: fmt.Errorf("%s: %w", typed.Position(text, c.Offset), c.Err),
+		File: c.File, Offset: c.Offset,
+		Err: fmt.Errorf("%s: %w", textfile.Position(text, c.Offset), c.Err),
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
-	"github.com/warmlog/warmlog/internal/base/typed"
+	"github.com/warmlog/warmlog/internal/base/textfile"
 	"github.com/warmlog/warmlog/internal/files/layout"
 )
 
@@ -49,7 +49,7 @@ func (c *kvConfig) open(path string) error {
 	var file kvFile
 	text, err := os.ReadFile(path)
 	if err == nil {
-		err = typed.DecodeJSON(text, &file)
+		err = textfile.DecodeJSON(text, &file)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("read the configuration of the name service from %s: %w", path, err)

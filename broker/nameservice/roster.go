@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/base/typed"
+	"github.com/warmlog/warmlog/internal/base/textfile"
 )
 
 // rosterFile is the name of the roster's file, beside that of the key-value pairs.
@@ -61,7 +61,7 @@ func (r *roster) open(path string) error {
 	var groups map[string]attendant
 	text, err := os.ReadFile(path)
 	if err == nil {
-		err = typed.DecodeJSON(text, &groups)
+		err = textfile.DecodeJSON(text, &groups)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

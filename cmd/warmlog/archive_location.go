@@ -15,7 +15,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/archive"
 	"github.com/warmlog/warmlog/archive/s3"
-	"github.com/warmlog/warmlog/internal/base/typed"
+	"github.com/warmlog/warmlog/internal/broker/typed"
 	"github.com/warmlog/warmlog/internal/files/layout"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/base/typed"
+	"github.com/warmlog/warmlog/internal/broker/typed"
 )
 
 // brokerFlag names a running broker. A command that also takes a directory then needs none.

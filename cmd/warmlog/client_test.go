@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/base/typed"
+	"github.com/warmlog/warmlog/internal/broker/typed"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 

@@ -5,7 +5,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/warmlog/warmlog/internal/base/typed"
+	"github.com/warmlog/warmlog/internal/base/textfile"
 )
 
 // readText returns the content of a text file without its byte order mark.
@@ -14,7 +14,7 @@ func readText(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	text, err := typed.DecodeText(data)
+	text, err := textfile.Decode(data)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
@@ -38,5 +38,5 @@ func readLogin(path string) (name, password string, err error) {
 // readPEM reads a PEM file. Files that were joined into one can have a byte order mark each.
 func readPEM(path string) ([]byte, error) {
 	text, err := readText(path)
-	return []byte(strings.ReplaceAll(string(text), typed.Mark, "")), err
+	return []byte(strings.ReplaceAll(string(text), textfile.Mark, "")), err
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/archive"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
-	"github.com/warmlog/warmlog/internal/base/typed"
+	"github.com/warmlog/warmlog/internal/broker/typed"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
 )

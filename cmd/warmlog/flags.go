@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-	"github.com/warmlog/warmlog/internal/base/typed"
+	"github.com/warmlog/warmlog/internal/broker/typed"
 )
 
 // unitsHelp is the part of the help that describes the values of package typed.

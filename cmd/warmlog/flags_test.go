@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/spf13/pflag"
-	"github.com/warmlog/warmlog/internal/base/typed"
+	"github.com/warmlog/warmlog/internal/broker/typed"
 )
 
 // No flag for a duration, a size or a list uses a parser of pflag, which knows neither days, units nor semicolons.

@@ -9,7 +9,7 @@ import (
 	"io"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/base/typed"
+	"github.com/warmlog/warmlog/internal/base/textfile"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -109,14 +109,14 @@ func (r *messageReader) nextLine() ([]byte, error) {
 	if r.json {
 		maxLine = 6*maxLine + 1<<20 // JSON can take six bytes for one of the body
 	} else if strip {
-		maxLine += len(typed.Mark + "\r")
+		maxLine += len(textfile.Mark + "\r")
 	}
-	if strip && r.line == 1 && r.isUTF16() {
-		r.in = bufio.NewReaderSize(typed.NewTextReader(r.in), readBuffer)
+	if strip && r.line == 1 && r.mayBeUTF16() {
+		r.in = bufio.NewReaderSize(textfile.NewReader(r.in), readBuffer)
 	}
 	line, err := readLine(r.in, maxLine)
 	// Files that were joined can have a mark at the start of any line.
-	text, hasMark := bytes.CutPrefix(line, []byte(typed.Mark))
+	text, hasMark := bytes.CutPrefix(line, []byte(textfile.Mark))
 	text, hasReturn := bytes.CutSuffix(text, []byte{'\r'})
 	isText := !r.json && bytes.IndexByte(line, 0) < 0 // in binary data a CR is a byte like any other
 	if isText && bytes.IndexByte(text, '\r') >= 0 {
@@ -125,7 +125,8 @@ func (r *messageReader) nextLine() ([]byte, error) {
 	if strip {
 		return text, err
 	}
-	if hasMark || r.line == 1 && typed.IsUTF16(line) {
+	isWide := r.line == 1 && (bytes.HasPrefix(line, []byte("\xff\xfe")) || bytes.HasPrefix(line, []byte("\xfe\xff")))
+	if hasMark || isWide {
 		r.noteOnce("begins with a byte order mark, which stays in the body; --strip removes it")
 	}
 	if hasReturn && isText {
@@ -134,13 +135,11 @@ func (r *messageReader) nextLine() ([]byte, error) {
 	return line, err
 }
 
-// isUTF16 waits for a second byte only if the first one can begin a mark: it may be a whole line.
-func (r *messageReader) isUTF16() bool {
-	if first, _ := r.in.Peek(1); len(first) == 0 || first[0] < 0xfe { // the next read repeats an error
-		return false
-	}
-	start, _ := r.in.Peek(2)
-	return typed.IsUTF16(start)
+// mayBeUTF16 reports whether the next byte can begin its mark. Other input bypasses the decoder, which would hold a
+// short first line back until more input arrives.
+func (r *messageReader) mayBeUTF16() bool {
+	first, _ := r.in.Peek(1) // the next read repeats an error
+	return len(first) > 0 && first[0] >= 0xfe
 }
 
 func (r *messageReader) noteOnce(remark string) {

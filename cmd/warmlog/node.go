@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/base/typed"
+	"github.com/warmlog/warmlog/internal/broker/typed"
 	"github.com/warmlog/warmlog/replication"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/warmlog/warmlog/internal/base/typed"
+	"github.com/warmlog/warmlog/internal/base/textfile"
 	"golang.org/x/term"
 )
 
@@ -27,7 +27,7 @@ func (a *app) readPassword(ctx context.Context, path, user string) (string, erro
 		err = errors.New("it is too long")
 	}
 	if err == nil {
-		data, err = typed.DecodeText(data)
+		data, err = textfile.Decode(data)
 	}
 	if err != nil {
 		return "", fmt.Errorf("read the password: %w", err)

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/base/typed"
+	"github.com/warmlog/warmlog/internal/broker/typed"
 )
 
 // retentionNotice returns the notice of a store for which Settings.KeepAdopted has the given result. It lasts while

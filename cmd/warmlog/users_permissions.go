@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/base/typed"
 	"github.com/warmlog/warmlog/internal/broker/accounts"
+	"github.com/warmlog/warmlog/internal/broker/typed"
 )
 
 // permissions are the entries of a user by their resource.

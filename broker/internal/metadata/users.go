@@ -16,7 +16,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
-	"github.com/warmlog/warmlog/internal/base/typed"
+	"github.com/warmlog/warmlog/internal/base/textfile"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -83,7 +83,7 @@ func (t *Users[U]) Reload() error {
 		t.saved = nil
 		return nil
 	} else if err == nil {
-		err = typed.DecodeJSON(text, stored)
+		err = textfile.DecodeJSON(text, stored)
 	}
 	if err != nil {
 		return fmt.Errorf("load %s (correct it, or move it aside if another broker has the users): %w", t.path, err)

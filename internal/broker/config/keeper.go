@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
-	"github.com/warmlog/warmlog/internal/base/typed"
+	"github.com/warmlog/warmlog/internal/base/textfile"
 	"github.com/warmlog/warmlog/internal/files/layout"
 )
 
@@ -88,7 +88,7 @@ func readChanges(path string) (changes map[string]kept, err error) {
 		return nil, nil
 	}
 	if err == nil {
-		data, err = typed.DecodeText(data)
+		data, err = textfile.Decode(data)
 	}
 	if err == nil {
 		err = json.Unmarshal(data, &changes)

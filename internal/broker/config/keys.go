@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/base/typed"
+	"github.com/warmlog/warmlog/internal/broker/typed"
 )
 
 // This file has the keys and defaults of RocketMQ that differ from the flags. Source: BrokerStartup, BrokerConfig,

@@ -10,7 +10,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/magiconair/properties"
-	"github.com/warmlog/warmlog/internal/base/typed"
+	"github.com/warmlog/warmlog/internal/base/textfile"
+	"github.com/warmlog/warmlog/internal/broker/typed"
 )
 
 // Property is a line of a file with Java properties.
@@ -38,7 +39,7 @@ func Parse(data []byte) (Properties, error) {
 	if err != nil { // the file is in UTF-16, or fails below
 		java = properties.NewProperties()
 	}
-	data, err = typed.DecodeText(data)
+	data, err = textfile.Decode(data)
 	if err != nil {
 		return nil, err
 	}

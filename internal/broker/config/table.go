@@ -3,7 +3,7 @@ package config
 import (
 	"strconv"
 
-	"github.com/warmlog/warmlog/internal/base/typed"
+	"github.com/warmlog/warmlog/internal/broker/typed"
 )
 
 // Subject is a heading of the help and of the manual.

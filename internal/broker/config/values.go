@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/base/typed"
+	"github.com/warmlog/warmlog/internal/broker/typed"
 )
 
 // native returns pflag's own value for a variable, which it offers only through a set of flags.

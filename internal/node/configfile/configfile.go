@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/base/fastjson"
-	"github.com/warmlog/warmlog/internal/base/typed"
+	"github.com/warmlog/warmlog/internal/base/textfile"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -77,7 +77,7 @@ func setAside(path string, origin progress.Origin) (string, error) {
 // isTorn reports whether data is what a crash leaves of a file that is overwritten in place: its beginning, zeros or
 // other binary data, or a complete text before the end of a longer one.
 func isTorn(data []byte) bool {
-	text, err := typed.DecodeText(data)
+	text, err := textfile.Decode(data)
 	if err != nil {
 		return true
 	}

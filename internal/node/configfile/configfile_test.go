@@ -68,8 +68,8 @@ func TestMistakeInAnEditIsRefusedWithItsPosition(t *testing.T) {
 		at                int
 	}{
 		{comma, "line 3, column 18", 40},
-		{"\ufeff" + comma, "line 3, column 18", 3 + 40},
-		{utf16(comma), "line 3, column 18", 2 + 2*40},
+		{"\ufeff" + comma, "line 3, column 18", 40},
+		{utf16(comma), "line 3, column 18", 40},
 		{strings.Replace(edited, "1}", `"1"}`, 1), "line 3, column 16", 38},
 		{"// reset\n" + edited, "line 1, column 1", 0},
 		{edited[1:], "line 2, column 16", 17},

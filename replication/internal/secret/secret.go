@@ -13,7 +13,7 @@ import (
 	"net"
 	"slices"
 
-	"github.com/warmlog/warmlog/internal/base/typed"
+	"github.com/warmlog/warmlog/internal/base/textfile"
 )
 
 // HalfSize is the size in bytes of each half of a MAC.
@@ -50,7 +50,7 @@ func formsOf(secret []byte) [][]byte {
 	if len(plain) == 0 { // a mark alone must not match a node without a secret
 		return [][]byte{secret}
 	}
-	forms := [][]byte{plain, slices.Concat([]byte(typed.Mark), plain)}
+	forms := [][]byte{plain, slices.Concat([]byte(textfile.Mark), plain)}
 	if !has(forms, secret) {
 		forms = slices.Insert(forms, 1, secret)
 	}
@@ -58,7 +58,7 @@ func formsOf(secret []byte) [][]byte {
 }
 
 func withoutMark(secret []byte) []byte {
-	if text, err := typed.DecodeText(secret); err == nil && !bytes.Equal(text, secret) {
+	if text, err := textfile.Decode(secret); err == nil && !bytes.Equal(text, secret) {
 		return bytes.TrimSpace(text)
 	}
 	return secret

@@ -1,4 +1,5 @@
-package typed
+// Package textfile reads text as editors save it, and describes a position in it as they show it.
+package textfile
 
 import (
 	"bytes"
@@ -6,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"unicode/utf16"
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding/unicode"
@@ -16,21 +16,20 @@ import (
 // Mark is the byte order mark in UTF-8. Editors of Windows write it at the start of a file.
 const Mark = "\ufeff"
 
-// DecodeText returns the content of a text file without a byte order mark. UTF-16 with a mark, which PowerShell writes,
-// is converted to UTF-8. Data without a mark is returned as it is.
-func DecodeText(data []byte) ([]byte, error) {
-	if !IsUTF16(data) {
-		return bytes.TrimPrefix(data, []byte(Mark)), nil
-	}
-	if len(data)%2 != 0 {
+// Decode returns the content of a text file without a byte order mark. UTF-16 with a mark, which PowerShell writes, is
+// converted to UTF-8, and its invalid characters become U+FFFD. All other bytes stay as they are, even invalid UTF-8.
+func Decode(data []byte) ([]byte, error) {
+	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), data)
+	// The decoder would silently end a password or a setting with U+FFFD.
+	if isConverted := !bytes.HasSuffix(data, text); isConverted && len(data)%2 != 0 {
 		return nil, errors.New("the text has the byte order mark of UTF-16 but an odd length; save it as UTF-8")
 	}
-	return io.ReadAll(NewTextReader(bytes.NewReader(data)))
+	return text, err
 }
 
 // DecodeJSON decodes a file that an operator may have edited. An error has the line and column.
 func DecodeJSON[T any](data []byte, to *T) error {
-	text, err := DecodeText(data)
+	text, err := Decode(data)
 	if err != nil {
 		return err
 	}
@@ -46,26 +45,9 @@ func DecodeJSON[T any](data []byte, to *T) error {
 	return err
 }
 
-// NewTextReader is DecodeText for a stream. Invalid UTF-16 becomes U+FFFD.
-func NewTextReader(r io.Reader) io.Reader {
+// NewReader is Decode for a stream. It returns nothing before the stream has three bytes or has ended.
+func NewReader(r io.Reader) io.Reader {
 	return transform.NewReader(r, unicode.BOMOverride(transform.Nop))
-}
-
-// IsUTF16 reports whether data begins with a byte order mark of UTF-16.
-func IsUTF16(data []byte) bool {
-	return bytes.HasPrefix(data, []byte{0xff, 0xfe}) || bytes.HasPrefix(data, []byte{0xfe, 0xff})
-}
-
-// SourceOffset returns the position in data of the byte at an offset of text, which is the result of DecodeText.
-func SourceOffset(data, text []byte, offset int64) int64 {
-	if !IsUTF16(data) {
-		return offset + int64(len(data)-len(text))
-	}
-	units := int64(1) // the mark
-	for _, r := range string(text[:offset]) {
-		units += int64(utf16.RuneLen(r))
-	}
-	return min(2*units, int64(len(data)))
 }
 
 // Position describes an offset of a text as an editor shows it: "line 3, column 7".

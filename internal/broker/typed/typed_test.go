@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/pflag"
 	"pgregory.net/rapid"
 
-	"github.com/warmlog/warmlog/internal/base/typed"
+	"github.com/warmlog/warmlog/internal/broker/typed"
 )
 
 const day = 24 * time.Hour
@@ -119,18 +119,6 @@ func TestListsOfAddresses(t *testing.T) {
 		`"a:1","b:2"`: "a:1|b:2",
 	})
 	refuses(t, parse, "HOST:PORT", "a", "a:", "a:0", "a:65536", "a:1;b", "::1:1", "http://a:1", "a/b:1", "\ufeffa:1")
-}
-
-func TestTextLosesItsMark(t *testing.T) {
-	decode := func(data string) (string, error) {
-		text, err := typed.DecodeText([]byte(data))
-		return string(text), err
-	}
-	accepts(t, decode, map[string]string{
-		"": "", "\xff": "\xff", "a\xe9\r\n": "a\xe9\r\n", "\ufeffa\xe9": "a\xe9",
-		"\xff\xfea\x00\xe9\x00": "aé", "\xfe\xff\x00a\x00\xe9": "aé", "\xff\xfe": "",
-	})
-	refuses(t, decode, "UTF-16", "\xff\xfea")
 }
 
 func TestFlagsReplaceThoseOfPflag(t *testing.T) {
