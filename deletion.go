@@ -11,13 +11,12 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/positions"
-	"github.com/warmlog/warmlog/internal/files/queueids"
 	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/internal/store/checkpoint"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -29,7 +28,8 @@ import (
 	"github.com/warmlog/warmlog/progress"
 )
 
-// Deletion is a tombstone: records of a queue below a physical offset are deleted.
+// Deletion is a tombstone: records of a queue below a physical offset are deleted. It is a
+// struct { Topic string; QueueID int32; Position int64 }, whose Position is that offset.
 type Deletion = consumequeue.Deletion
 
 // AllQueues is the QueueID of the tombstone by which [Store.DeleteTopic] deletes the messages that wait for a topic,
@@ -279,7 +279,7 @@ func (s *Store) usedQueues(what scope) []*consumequeue.Queue {
 // queuesOf returns the queues of a topic, sorted by id. It includes those that do not exist.
 func (s *Store) queuesOf(topic string) []*consumequeue.Queue {
 	var queues []*consumequeue.Queue
-	for _, id := range queueids.Possible(s.queues, topic) {
+	for _, id := range s.queues.PossibleIDs(topic) {
 		if q := s.queues.Get(topic, id); q != nil {
 			queues = append(queues, q)
 		}

@@ -7,10 +7,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
-	"github.com/warmlog/warmlog/internal/base/private"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/reserve"
@@ -153,7 +152,7 @@ func (s *Store) putRaw(off int64, b []byte) error {
 		if frees {
 			access = reserve.All
 		}
-		if err := private.Of(s.appender).AppendRawWith(access, at, rest[:n]); err != nil || n == len(rest) {
+		if err := s.appender.AppendRawWith(access, at, rest[:n]); err != nil || n == len(rest) {
 			return err
 		}
 		err = s.appender.AppendRaw(at+int64(n), rest[n:])

@@ -8,10 +8,9 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
-	"github.com/warmlog/warmlog/internal/base/private"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/store/archiver"
@@ -144,7 +143,7 @@ func (s *Store) probeFiles() {
 	if s.appender.Failed() != nil {
 		return
 	}
-	log := private.Of(s.appender)
+	log := s.appender
 	// The log may have a disk of its own. The abort file stands for that of the other two, because it has no lock.
 	if err := cmp.Or(s.lock.CheckPlace(), s.state.CheckPlace(), layout.CheckDisk(s.paths.Abort())); err != nil {
 		log.Fail(err)

@@ -11,11 +11,10 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/warmlog/warmlog/commitlog"
-	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
-	"github.com/warmlog/warmlog/internal/base/private"
+	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/readahead"
@@ -364,8 +363,8 @@ func (s *Store) openAppender() error {
 	o := commitlog.AppendOptions{
 		Flushed: s.options.Durability == Flushed, RecordCRC: s.options.RecordCRC,
 		Synced: s.observers.synced, Failed: s.logFailed, Durable: s.state.SetSynced,
+		Reserve: s.reserve, Corrupt: &s.corrupt,
 	}
-	private.Of(&o).SetStoreParts(s.reserve, &s.corrupt)
 	var err error
 	s.appender, err = s.log.OpenAppender(s.recovered.End, s.recovered.Durable, newest, o)
 	if err != nil {

@@ -1,10 +1,12 @@
 package warmlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
@@ -12,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/segments"
 	"github.com/warmlog/warmlog/internal/store/view"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -83,6 +86,30 @@ func (s *Store) bulkRecords() segments.Reader {
 	records := s.records
 	records.DropBehind, records.AwaitRepair = true, nil
 	return records
+}
+
+// Queues returns the queues that have a directory or a message, sorted by topic and id. A read-only store first looks
+// for new records of the writer.
+func (s *Store) Queues() []consumequeue.Named {
+	if s.readOnly {
+		_ = s.dispatch.Refresh(context.Background()) // the next pull returns the error
+	}
+	var all []consumequeue.Named
+	for q := range s.view.Each {
+		if isListed(q) {
+			all = append(all, consumequeue.Named{Topic: q.Topic(), ID: q.ID()})
+		}
+	}
+	slices.SortFunc(all, func(a, b consumequeue.Named) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.ID, b.ID))
+	})
+	return all
+}
+
+// isListed reports whether a queue counts as one of the store. Those with the records of deletions and of the archive
+// do not: a program that deletes its topics expects an empty store.
+func isListed(q view.Queue) bool {
+	return q.ID() != work.DeletionQueue && q.ID() != work.ArchiveQueue || q.Topic() != JournalTopic
 }
 
 // OffsetByTime searches a queue by store time, in ms since 1970. With Lower it returns the first message

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/store/age"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/retention"
@@ -304,7 +303,7 @@ func (s *Store) openTimeline() {
 		Paths: s.paths, Log: s.log, Logger: o.Logger, End: s.appender.End, LastFall: s.dispatch.TimeFall,
 		Clock: o.Clock, Elapsed: o.elapsed, KeyWindow: o.Deduplication.Window,
 	})
-	wake.Of(s.appender).TimeFell = s.timeline.NoteAppendedFall
+	s.appender.TimeFell = s.timeline.NoteAppendedFall
 }
 
 // openRetention creates the manager of retention. It fails if the segments are too large for the limits.
@@ -330,7 +329,7 @@ func (s *Store) openRetention() error {
 		UnreadExpired:  retentionEvent(o.Events.unreadExpired(), publicMessages),
 	}, retention.Limits(o.Retention))
 	if err == nil {
-		wake.Of(s.appender).Entered = s.retention.NoteGrowth
+		s.appender.Entered = s.retention.NoteGrowth
 	}
 	return err
 }

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/store/indexer"
@@ -244,7 +244,7 @@ func (f *keySearch) enough(at int64) bool {
 func (f *keySearch) mayMatch(seg *commitlog.Segment) bool {
 	disorder := f.store.dispatch.Disorder()
 	first := func(off int64) (int64, bool) {
-		v, _, err := f.store.log.ReadRecordCold(off, 0, nil)
+		v, _, err := f.store.log.ReadRecord(off, 0, nil)
 		if err != nil {
 			return 0, false
 		}
@@ -294,11 +294,11 @@ func (f *keySearch) scanPart(ctx context.Context, from, to int64) error {
 // boundary returns the beginning of the first record of a range, from which the range can be scanned. A range begins
 // with a segment, with a record or blank, or one byte after the beginning of a record.
 func (f *keySearch) boundary(from int64) int64 {
-	_, head, err := f.store.log.ReadRecordCold(from, 0, nil)
+	_, head, err := f.store.log.ReadRecord(from, 0, nil)
 	if err == nil || f.store.single.IsBlank(from, head) {
 		return from
 	}
-	if v, _, err := f.store.log.ReadRecordCold(from-1, 0, nil); err == nil {
+	if v, _, err := f.store.log.ReadRecord(from-1, 0, nil); err == nil {
 		return from - 1 + int64(v.Size())
 	}
 	if seg := f.store.log.Segment(from); seg != nil {

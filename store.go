@@ -1,17 +1,15 @@
 package warmlog
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/warmlog/warmlog/commitlog"
-	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/corrupt"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
@@ -192,30 +190,6 @@ func (s *Store) Segments() []SegmentInfo {
 		all = append(all, SegmentInfo{seg.Path(), seg.Base, seg.End(), seg.Size})
 	}
 	return all
-}
-
-// Queues returns the queues that have a directory or a message, sorted by topic and id. A read-only store first looks
-// for new records of the writer.
-func (s *Store) Queues() []consumequeue.Named {
-	if s.readOnly {
-		_ = s.dispatch.Refresh(context.Background()) // the next pull returns the error
-	}
-	var all []consumequeue.Named
-	for q := range s.view.Each {
-		if isListed(q) {
-			all = append(all, consumequeue.Named{Topic: q.Topic(), ID: q.ID()})
-		}
-	}
-	slices.SortFunc(all, func(a, b consumequeue.Named) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.ID, b.ID))
-	})
-	return all
-}
-
-// isListed reports whether a queue counts as one of the store. Those with the records of deletions and of the archive
-// do not: a program that deletes its topics expects an empty store.
-func isListed(q view.Queue) bool {
-	return q.ID() != work.DeletionQueue && q.ID() != work.ArchiveQueue || q.Topic() != JournalTopic
 }
 
 // QueueBounds returns the offset of the first message of a queue, and the offset after its last one. It fails

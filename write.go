@@ -7,9 +7,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/warmlog/warmlog/commitlog"
-	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/base/private"
+	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/reserve"
@@ -222,14 +221,14 @@ func (s *Store) placeRecords(ctx context.Context, b *appendBatch, ms []*message.
 			p.Queue = q.Next()
 		}
 		if i == 0 && b.expected != nil {
-			private.Of(p).SetExpectation(b.expected)
+			p.Expected = b.expected
 		}
 		if access != reserve.None { // in each record, because the first one may be left out as a duplicate
-			private.Of(p).SetAccess(access)
+			p.Access = access
 		}
 		// A deletion restarts its queues at offset 0. No other append may come between the record and that restart.
 		if b.submitted && ms[i].QueueID == work.DeletionQueue && ms[i].Topic == JournalTopic {
-			private.Of(p).SetEffect(s.effectOfDeletion(b.deleted))
+			p.Effect = s.effectOfDeletion(b.deleted)
 		}
 		from = b.ends[i]
 	}

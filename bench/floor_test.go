@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	mmap "github.com/edsrzf/mmap-go"
-	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/layout"
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 )
 
 // Requests of administrators about the files of the store. mqadmin sends those that delete to masters and slaves alike.

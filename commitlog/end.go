@@ -2,39 +2,25 @@ package commitlog
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 
+	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/message"
 )
 
 // The caller tells an appender where the log ends. If that offset is too low, appends overwrite records. If it is too
 // high, they follow a gap, at which each scan stops. So the offset is compared with the files.
-//
-// A store is exempt. Its recovery has just read the same bytes, and it knows which of them are corrupt.
 
 const findEndAdvice = "scan from Log.Min to Log.Limit, with Scanner.Resync after corruption, and use Scanner.Offset"
-
-// claimEnd makes an appender the writer of the log, if no other one is, and the log ends at a physical offset.
-func (l *Log) claimEnd(a *Appender, end int64) error {
-	if err := l.checkEnd(end); err != nil {
-		return err
-	}
-	former := l.appender.Load()
-	isOpen := former != nil && former.Failed() == nil
-	if isOpen || !l.appender.CompareAndSwap(former, a) {
-		return fmt.Errorf("%s: the log has an appender already: use that one, or close it first", l.dir)
-	}
-	// A killed process leaves the segment that it has prepared. RemoveFirst would take that for the one in use.
-	l.Drop(end + 1)
-	return nil
-}
 
 // checkEnd returns an error unless appends can continue at a physical offset. A torn write or an incomplete batch may
 // follow it, because no reader has seen those.
 func (l *Log) checkEnd(end int64) error {
-	for _, segment := range slices.Backward(l.Segments()) {
+	for _, segment := range slices.Backward(l.inner.Segments()) {
 		if segment.End() <= end {
 			break
 		}
@@ -43,8 +29,8 @@ func (l *Log) checkEnd(end int64) error {
 			return err
 		}
 		if whole > 0 {
-			return fmt.Errorf("%w: appends at physical offset %d of %s would overwrite the records up to %d: %s; "+
-				"Appender.Truncate can then remove records", ErrDiscontinuous, end, l.dir, whole, findEndAdvice)
+			return fmt.Errorf("%w: appends at physical offset %d of %s would overwrite the records up to %d: %s",
+				ErrDiscontinuous, end, l.dir, whole, findEndAdvice)
 		}
 	}
 	if l.mayBeginAt(end) {
@@ -58,33 +44,18 @@ func (l *Log) checkEnd(end int64) error {
 
 // mayBeginAt reports whether the log has no records, and its first one can be at a physical offset.
 func (l *Log) mayBeginAt(off int64) bool {
-	if off < 0 || off%l.SegmentSize() != 0 {
+	if off < 0 || off%cmp.Or(l.SegmentSize(), commitlog.DefaultSegmentSize) != 0 {
 		return false
 	}
-	if len(l.Segments()) == 0 {
+	if len(l.inner.Segments()) == 0 {
 		return true
 	}
-	return off >= l.Min() && off <= l.Limit() && l.LastStarted() == nil
-}
-
-// checkTruncation returns an error if a truncation would cut a record in two, or leave a gap.
-func (a *Appender) checkTruncation(off int64) error {
-	removesAll := off >= 0 && off <= a.log.Min()
-	if a.isOfStore || removesAll || off == a.End() {
-		return nil
-	}
-	if off < a.End() {
-		if ok, err := a.log.isBoundary(off); ok || err != nil {
-			return err
-		}
-	}
-	return fmt.Errorf("%w: no record of %s ends at physical offset %d: truncate at the Record.Offset or Scanner.Pos "+
-		"of the first record to remove", ErrDiscontinuous, a.log.dir, off)
+	return off >= l.Min() && off <= l.Limit() && l.inner.LastStarted() == nil
 }
 
 // isBoundary reports whether the log begins at a physical offset, or a record or blank ends there.
 func (l *Log) isBoundary(off int64) (bool, error) {
-	segment := l.Segment(off - 1)
+	segment := l.inner.Segment(off - 1)
 	if segment == nil {
 		return off == l.Min(), nil
 	}
@@ -95,7 +66,13 @@ func (l *Log) isBoundary(off int64) (bool, error) {
 	}
 	// A corrupt record may end there. Unlike a gap, it has its topic or its properties in its last bytes.
 	from := max(reached, off-message.MinSize)
-	last, err := l.read(nil, from, off-from, l.Limit, plain)
+	file, err := os.Open(segment.Path())
+	if err != nil {
+		return false, err
+	}
+	defer func() { _ = file.Close() }() // it was only read
+	last := make([]byte, off-from)
+	_, err = file.ReadAt(last, from-segment.Base)
 	return len(bytes.Trim(last, "\x00")) > 0, err
 }
 

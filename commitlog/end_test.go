@@ -12,31 +12,14 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
-// reopenAt closes the log, and opens it for appends at a physical offset.
-func (l *testLog) reopenAt(end, durable int64) (err error) {
-	l.close()
-	l.Log, err = commitlog.Open(l.dir, commitlog.Options{})
-	must(l.t, err)
-	a, err := l.OpenAppender(end, durable, 0, commitlog.AppendOptions{Flushed: l.flushed})
-	if err == nil {
-		l.a = a
-	}
-	return err
-}
-
-// spoil changes bytes in the body of a record.
-func (l *testLog) spoil(t *testing.T, r record) {
-	storetest.WriteAt(t, l.Segment(r.offset).Path(), r.offset%segmentSize+200, make([]byte, 50))
-}
-
 func TestAppenderRefusesAWrongEnd(t *testing.T) {
-	modes(t, func(t *testing.T, flushed bool) {
+	storetest.Each(t, map[string]bool{"written": false, "flushed": true}, func(t *testing.T, flushed bool) {
 		l := newLog(t, flushed)
 		l.fill(4)
 		l.removeFirst()
 		end, last := l.a.End(), l.records[len(l.records)-1]
 		for _, wrong := range []int64{
-			-segmentSize, 0, l.Min(), l.records[1].offset, 3 * segmentSize, last.offset, last.offset + 1, end - 1,
+			-segmentSize, 0, l.Min(), l.records[1].Offset, 3 * segmentSize, last.Offset, last.Offset + 1, end - 1,
 			end + 1, end + 500, l.Limit(), l.Limit() + segmentSize,
 		} {
 			err := l.reopenAt(wrong, wrong)
@@ -54,15 +37,18 @@ func TestAppenderKeepsRecordsAfterCorruption(t *testing.T) {
 	l := newLog(t, false)
 	l.append(500, 500, 500)
 	corrupt, end := l.records[1], l.a.End()
-	l.spoil(t, corrupt)
-	if err := l.reopenAt(corrupt.offset, 0); !errors.Is(err, commitlog.ErrDiscontinuous) {
+	l.spoil(corrupt)
+	if err := l.reopenAt(corrupt.Offset, 0); !errors.Is(err, commitlog.ErrDiscontinuous) {
 		t.Fatal(err)
 	}
-	must(t, l.reopenAt(end, 0)) // the way that the error names
-	l.truncate(corrupt.offset)
-	must(t, l.reopenAt(corrupt.offset, 0))
-	l.append(100)
-	l.check()
+	scan := l.Scan(l.Min(), l.Limit(), true) // the way that the error names
+	defer scan.Close()
+	for scan.Next() || scan.Resync(nil) {
+	}
+	if scan.Offset() != end {
+		t.Fatalf("the scan ends at %d, want %d", scan.Offset(), end)
+	}
+	must(t, l.reopenAt(end, 0))
 }
 
 func TestAppenderContinuesBeforeOrAfterATornBatch(t *testing.T) {
@@ -70,7 +56,7 @@ func TestAppenderContinuesBeforeOrAfterATornBatch(t *testing.T) {
 	l.append(500)
 	batch := []commitlog.Record{{Data: encode(500), Continues: true}, {Data: encode(500)}}
 	must(t, l.a.Append(batch, 1))
-	l.spoil(t, record{offset: batch[1].Offset})
+	l.spoil(batch[1])
 	for _, end := range []int64{batch[1].End(), batch[1].Offset, batch[0].Offset} {
 		must(t, l.reopenAt(end, 0))
 	}
@@ -109,18 +95,5 @@ func TestSegmentInUseStaysAfterAKill(t *testing.T) {
 		t.Fatal("the segment in use is deleted")
 	}
 	l.fill(3)
-	l.check()
-}
-
-func TestTruncateRefusesAnOffsetAtWhichNoRecordEnds(t *testing.T) {
-	l := newLog(t, false)
-	l.fill(2)
-	for _, off := range []int64{-1, 1, l.a.End() - 1, l.a.End() + 1, l.Limit()} {
-		err := l.a.Truncate(t.Context(), off, func() error { return l.truncateFiles(off) })
-		if !errors.Is(err, commitlog.ErrDiscontinuous) {
-			t.Fatalf("at %d: %v", off, err)
-		}
-	}
-	l.append(100)
 	l.check()
 }

@@ -1,4 +1,5 @@
-// Package consumequeue is the index of one queue of a topic: the position of each message in the commit log.
+// Package consumequeue is the index of one queue of a topic: the position of each message in the commit log. It is the
+// queue of a warmlog.Store, for programs that build their own store: see docs/engine.md.
 //
 //	queue offset   0        1        2        3        4        5
 //	               ├────────┼────────┼────────┼────────┼────────┤
@@ -13,27 +14,11 @@
 // offset above 0, because the log began later, the entries before it in its file are {0, 0x7FFFFFFF, 0}. Source:
 // ConsumeQueue of RocketMQ.
 //
-// # Memory and files
+// [Queue.Append] keeps new entries in memory, and [Queue.Flush] writes them. A *Queue is a getmessage.Queue.
 //
-//	files   ├──────────────────────────┤
-//	tail                               ├── newest ──┤      in memory until Flush
-//	        min                                    max
+// A queue is derived from its [Log]. If an entry does not refer to its message, [Queue.Rebuild] reads the log between
+// the nearest valid entries, and replaces those in between. A queue also asks the log before it overwrites entries, so
+// wrong [Options] give an error and destroy nothing.
 //
-// Dispatch appends entries, and a checkpoint writes them. A pull finds its messages by [Queue.Slice].
-//
-// # Rebuilding
-//
-// A queue can be rebuilt from the log. If an entry does not refer to its message, then the entry is missing or wrong, or
-// the record is corrupt. [Queue.Rebuild] reads the log between the nearest valid entries, and replaces those in between.
-// The message of a corrupt record gets an entry that is marked as lost: see [Entry.IsLost].
-//
-// A reader repairs only the entries that it needs. mend.go checks and repairs all files of a queue for Open, and
-// resize.go gives a queue files of another size. The store chooses that size, in its sizes.go.
-// guard.go keeps wrong options from destroying the entries of a reopened queue.
-//
-// # Concurrency
-//
-// All methods may be called concurrently. Readers use an immutable state behind an atomic pointer. Lock order:
-// rebuildMu (one rebuild at a time), fileMu (writing and removing files), mu (replacing the state), locks of the log.
-// Append takes mu alone, so that dispatch does not wait for files.
+// The implementation, and what only a store needs, is in internal/files/consumequeue.
 package consumequeue

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 )
 
 // pull is a request of a consumer.

@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/testing/allocs"
@@ -16,7 +15,7 @@ type scene struct {
 	*Consumers
 	t       *testing.T
 	clock   time.Time
-	queue   consumequeue.Queue
+	queue   generation.History
 	deleted int64 // the physical offset of the last deletion
 	logMin  int64
 	end     int64 // of the queue
@@ -27,7 +26,7 @@ var sceneKey = positions.Key{Topic: "orders", Group: "g"}
 func newScene(t *testing.T, hasNode bool) *scene {
 	s := &scene{Consumers: NewConsumers(nil), t: t, clock: time.Now(), end: 20}
 	s.now = func() time.Time { return s.clock }
-	generation.Begin(&s.queue, "orders", 0)
+	s.queue.Begin("orders", 0)
 	if hasNode {
 		s.table().SetQueues(s)
 	}
@@ -46,7 +45,7 @@ func (s *scene) EndBelow(_ string, _ int32, offset int64) (int64, bool) {
 }
 
 func (s *scene) table() nodeTable    { return nodeTable{s.Consumers} }
-func (s *scene) read(from, to int64) { s.table().Read(generation.Of(&s.queue), from, to) }
+func (s *scene) read(from, to int64) { s.table().Read(s.queue.Present(), from, to) }
 func (s *scene) ask()                { s.table().Ask(sceneKey, false) }
 func (s *scene) wait()               { s.clock = s.clock.Add(returnPeriod) }
 
@@ -57,7 +56,7 @@ func (s *scene) failOver(at int64) {
 
 func (s *scene) deleteQueue() {
 	s.deleted += 100
-	generation.End(&s.queue, 0)
+	s.queue.End(0)
 }
 
 // commit checks the outcome of a commit, and that only Taken changes the offset.

@@ -5,7 +5,7 @@ import (
 	"crypto/hmac"
 	"fmt"
 
-	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/store/tombstone"
 )
 

@@ -1,6 +1,6 @@
 package replication
 
-import "github.com/warmlog/warmlog/commitlog"
+import "github.com/warmlog/warmlog/internal/files/commitlog"
 
 // Epochs do not always tell whether two logs are equal. A slave that uses RocketMQ's protocol learns none, and records
 // the received part as an epoch of its own. When it returns to this package's protocol, it looks like a promoted

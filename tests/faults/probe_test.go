@@ -12,7 +12,6 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -28,7 +27,7 @@ func TestOwnChangesOfTheFilesAreNoLoss(t *testing.T) {
 	defer cancel()
 	checking.Go(func() {
 		for ctx.Err() == nil {
-			private.Of(parts.Of(s).Appender).CheckFiles()
+			parts.Of(s).Appender.CheckFiles()
 		}
 	})
 	for round := range 20 {

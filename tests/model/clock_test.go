@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/files/commitlog"
 )
 
 // clockState is the part of the model that knows the right time, and what the store's clock has shown.

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/files/commitlog"
 )
 
 // logState is the part of the model that judges retention.

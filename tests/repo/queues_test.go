@@ -11,7 +11,7 @@ import (
 	"testing/fstest"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/parts"
 )
@@ -87,7 +87,7 @@ func (s source) rawQueueUses() (all []string) {
 			all = append(all, fmt.Sprintf("%s imports %s", s.path, imported))
 		}
 		for _, name := range []string{"Queue", "NewQueue", "Table"} {
-			if imported == "consumequeue" && s.uses(spec, name) {
+			if path.Base(imported) == "consumequeue" && s.uses(spec, name) {
 				all = append(all, fmt.Sprintf("%s uses consumequeue.%s", s.path, name))
 			}
 		}

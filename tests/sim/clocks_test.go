@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/files/commitlog"
 )
 
 // A wrong clock excuses only what it can have measured wrongly: a duration that began on one setting and ended on

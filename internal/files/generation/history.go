@@ -59,28 +59,20 @@ func (g *Generation) Rewind(offset int64) int64 {
 // History is the present generation of a queue.
 type History struct{ current atomic.Pointer[Generation] }
 
-func (h *History) ownHistory() *History { return h }
-
-// Queue is a *consumequeue.Queue.
-type Queue interface{ ownHistory() *History }
-
 // Begin begins the first generation of a queue.
-func Begin(q Queue, topic string, id int32) {
-	q.ownHistory().current.Store(&Generation{topic: topic, id: id})
-}
+func (h *History) Begin(topic string, id int32) { h.current.Store(&Generation{topic: topic, id: id}) }
 
-// Of returns the present generation of a queue.
-func Of(q Queue) *Generation { return q.ownHistory().current.Load() }
+// Present returns the present generation.
+func (h *History) Present() *Generation { return h.current.Load() }
 
-// End begins the next generation of a queue, which keeps the messages below an offset. One goroutine at a time may call
-// it for a queue.
-func End(q Queue, kept int64) {
-	last := Of(q)
+// End begins the next generation, which keeps the messages below an offset. One goroutine at a time may call it.
+func (h *History) End(kept int64) {
+	last := h.Present()
 	next := &Generation{topic: last.topic, id: last.id}
 	e := &end{kept: kept}
 	if kept > 0 {
 		e.next = next
 	}
 	last.end.Store(e) // first: a reader that finds the next generation must find the end of its own
-	q.ownHistory().current.Store(next)
+	h.current.Store(next)
 }

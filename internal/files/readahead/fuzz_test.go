@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 )
 
 // FuzzReads appends records that end around the edges of sectors, blocks and segments. It truncates the log while reads

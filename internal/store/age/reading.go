@@ -3,7 +3,7 @@ package age
 import (
 	"slices"
 
-	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/files/commitlog"
 )
 
 // Reading dates places by their records, for one reading of the clock. It reads the log, and is not safe for concurrent

@@ -25,9 +25,9 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/archive"
-	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/archived"
+	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/internal/store/checkpoint"

@@ -7,9 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warmlog/warmlog/commitlog"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/files/archived"
+	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/record"
 	"github.com/warmlog/warmlog/internal/store/repair"
@@ -259,7 +258,7 @@ func (w *writer) scan(ctx context.Context, d *archived.Draft, to int64) (isRegul
 		return nil
 	}
 	scanner := o.Records.Log.Scan(b.From, to, true)
-	private.Of(scanner).ExpectEnd(b.From + size)
+	scanner.ExpectEnd(b.From + size)
 	err = o.Records.ReadWith(ctx, scanner, to, each, func(c *message.CorruptionError, from, to int64) error {
 		isRegular = false
 		return o.Records.FailUnreadable(c, from, to)

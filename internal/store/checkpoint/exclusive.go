@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/layout"
 )
 

@@ -1,7 +1,7 @@
 package checkpoint
 
 import (
-	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 )
 
 // FuzzQueueTable gives any rows a valid checksum. In an extended table, the last row of each queue must count.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/files/commitlog"
 )
 
 // cut is the time of the newest record whose key the window lacks for one reason, in ms since 1970. Window.mu is held

@@ -27,7 +27,7 @@ import (
 	"time"
 	"unsafe"
 
-	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/store/age"
 )
 

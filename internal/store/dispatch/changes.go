@@ -1,6 +1,6 @@
 package dispatch
 
-import "github.com/warmlog/warmlog/consumequeue"
+import "github.com/warmlog/warmlog/internal/files/consumequeue"
 
 // queueChanges finds the queues whose rows in the table of a checkpoint are outdated, without a look at the idle ones.
 //

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/testing/enginetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )

@@ -9,9 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warmlog/warmlog/commitlog"
-	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/files/generation"
+	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/segments"
 	"github.com/warmlog/warmlog/internal/testing/enginetest"
@@ -115,7 +114,7 @@ func TestCorruptRecordStopsDispatchAndAppends(t *testing.T) {
 func TestDeletionTakesEffectAtItsPosition(t *testing.T) {
 	p := enginetest.NewParts(t)
 	p.Append(t, 0, 3)
-	deleted, other := generation.Of(p.Queue(0)), generation.Of(p.Queue(1))
+	deleted, other := p.Queue(0).History.Present(), p.Queue(1).History.Present()
 	list := []consumequeue.Deletion{p.Delete(t, 0)}
 	pos := p.Appender.End()
 	fresh := p.Dispatch(t, 0, 1)

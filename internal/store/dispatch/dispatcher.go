@@ -30,11 +30,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/warmlog/warmlog/commitlog"
-	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
-	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/corrupt"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
@@ -251,7 +250,7 @@ func (d *Dispatcher) DispatchLoop(ctx context.Context) {
 				return
 			}
 		}
-		if wake.Of(d.appender).Shown.Wait(ctx, d.isBehind) != nil {
+		if d.appender.WaitShown(ctx, d.isBehind) != nil {
 			return
 		}
 	}

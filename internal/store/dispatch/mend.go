@@ -8,7 +8,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 )
 
 // mendBytes is the budget of MendQueues: the files of 40 to 120 small queues, or 800,000 changed entries.

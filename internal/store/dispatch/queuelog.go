@@ -4,7 +4,7 @@ import (
 	"context"
 	"log/slog"
 
-	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 )
 
 // queueLog implements [consumequeue.Log].

@@ -5,8 +5,7 @@ import (
 	"fmt"
 	"unsafe"
 
-	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/base/private"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/reserve"
 )
@@ -95,9 +94,8 @@ func (d *Dispatcher) openQueues() error {
 	}
 	d.queueOptions = consumequeue.Options{
 		Dir: dir, FileSize: size, Files: d.options.Files, Log: queueLog{d}, ReadOnly: d.options.ReadOnly,
-		Dirty: d.markDirty, Background: d.options.Background,
+		Dirty: d.markDirty, Background: d.options.Background, NoGuards: true,
 	}
-	private.Of(&d.queueOptions).SetOfStore()
 	if deleted := d.tombstones.List(); !d.options.ReadOnly && len(deleted) > 0 {
 		for _, one := range deleted { // the process may have died before it removed the files
 			if err := consumequeue.Purge(dir, one, size); err != nil {

@@ -1,8 +1,7 @@
 package dispatch
 
 import (
-	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/files/generation"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/store/rewinds"
 )
 
@@ -13,7 +12,7 @@ func (d *Dispatcher) LastRewind() *rewinds.Rewind { return d.rewinds.Last() }
 func (d *Dispatcher) addRewind(logEnd int64, queues []*consumequeue.Queue) {
 	for _, q := range queues {
 		if known, ok := q.Known(); ok {
-			generation.End(q, known.Max)
+			q.History.End(known.Max)
 		}
 	}
 	d.rewinds.Add(logEnd)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/files/layout"
 )
 
@@ -24,7 +23,7 @@ func (m *Monitor) ProbeRoom(isMaster bool) {
 	if m.LacksSpace() || m.LogBlocked() != nil {
 		return
 	}
-	probe := private.Of(m.appender)
+	probe := m.appender
 	if err := probe.ProbeRoom(isMaster); err != nil {
 		m.RecordAppend(probe.ProbeBytes(), err)
 	}

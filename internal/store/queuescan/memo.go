@@ -8,7 +8,7 @@ import (
 	"sort"
 	"sync"
 
-	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/message"
 )
 

@@ -12,7 +12,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/files/readahead"
 	"github.com/warmlog/warmlog/internal/store/rewinds"
 	"github.com/warmlog/warmlog/message"

@@ -8,8 +8,8 @@ import (
 	"log/slog"
 	"math"
 
-	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/pipeline"
 	"github.com/warmlog/warmlog/message"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/store/work"
 )
 

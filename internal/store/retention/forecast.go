@@ -7,8 +7,8 @@ import (
 	"sort"
 	"time"
 
-	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/files/commitlog"
 )
 
 // Two decisions of replication depend on what the limits of one node would keep of a log that it does not have as a

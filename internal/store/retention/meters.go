@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/store/view"
 	"github.com/warmlog/warmlog/message"

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 )
 
 // A commit is in memory at first, and a removal is durable at once. If a crash lost the commit and kept the removal,

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 )
 
 // A crash or a fail-over loses the last commits of a node's groups, and keeps the messages. A group then returns to an

@@ -3,7 +3,7 @@ package retention
 import (
 	"context"
 
-	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/store/work"
 )
 

@@ -3,7 +3,7 @@ package segments
 import (
 	"errors"
 
-	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/message"
 )
 

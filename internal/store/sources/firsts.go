@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"maps"
 
-	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 )
 
 // Report has the beginnings of the queues at a source. It omits those that begin with 0.

@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 )
 
 func TestReportKeepsAnyNameOfATopic(t *testing.T) {

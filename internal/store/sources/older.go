@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/remote"
 )
 

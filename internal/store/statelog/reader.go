@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/corrupt"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/store/record"
@@ -157,7 +157,7 @@ func (r *Reader) catchUpLocked(ctx context.Context) error {
 // skipped one was repaired.
 func (r *Reader) resumeLocked(ctx context.Context) (at position, err error) {
 	if at.queue = r.log.find(r.queue); at.queue != nil {
-		at.generation = generation.Of(at.queue)
+		at.generation = at.queue.History.Present()
 	}
 	r.noticeMu.Lock()
 	n := r.notice

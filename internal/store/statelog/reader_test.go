@@ -6,7 +6,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/store/segments"
 	"github.com/warmlog/warmlog/internal/store/statelog"
 	"github.com/warmlog/warmlog/internal/store/work"

@@ -5,8 +5,7 @@ import (
 	"errors"
 	"iter"
 
-	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/internal/files/generation"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/store/record"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
@@ -94,7 +93,7 @@ const minStream = 16
 func (l *Log) read(
 	ctx context.Context, q *consumequeue.Queue, from int64, each func(off int64, _ *message.View, gap error) bool,
 ) error {
-	began, source := generation.Of(q), l.options.Records
+	began, source := q.History.Present(), l.options.Records
 	low, end, err := q.Bounds(ctx)
 	if err != nil {
 		return err

@@ -7,7 +7,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 )
 
 // mark is the tombstone of a queue.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 )
 
 func TestSetMatchesAMap(t *testing.T) {

@@ -3,7 +3,7 @@ package tombstone
 import (
 	"maps"
 
-	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 )
 
 // Trial is a change that is in effect, but must not reach the file yet. A store needs it to take a deletion back: it

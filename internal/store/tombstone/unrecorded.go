@@ -3,7 +3,7 @@ package tombstone
 import (
 	"math"
 
-	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 )
 
 // A master of a release up to 0.5 deletes without a record. It puts the tombstone at the end of its log, and sends it

@@ -3,8 +3,8 @@ package trim
 import (
 	"context"
 
-	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 )
 
 // A topic can limit the number of messages in each of its queues. A trim record for each append would double the

@@ -3,8 +3,8 @@ package trim
 import (
 	"context"
 
-	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/generation"
 )
 
@@ -30,7 +30,7 @@ func (t *Table) Apply(ctx context.Context, q *consumequeue.Queue) (getmessage.Qu
 	if p == nil || max(p.physical, p.partial.physical) <= t.log.Min() {
 		return q, err
 	}
-	present := generation.Of(q)
+	present := q.History.Present()
 	if known := p.queue.Load(); known != nil && known.Queue == q && known.generation == present {
 		return known, nil
 	}

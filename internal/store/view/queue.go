@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/store/record"
 	"github.com/warmlog/warmlog/internal/store/trim"
@@ -29,7 +29,7 @@ func (q Queue) ID() int32 { return q.raw.ID() }
 func (q Queue) String() string { return fmt.Sprintf("%s/%d", q.Topic(), q.ID()) }
 
 // Generation returns the present generation. A reader takes it before the offsets that must belong to it.
-func (q Queue) Generation() *generation.Generation { return generation.Of(q.raw) }
+func (q Queue) Generation() *generation.Generation { return q.raw.History.Present() }
 
 // Bounds returns the offset of the first message in this log, and the offset after the last one.
 func (q Queue) Bounds(ctx context.Context) (low, end int64, err error) {

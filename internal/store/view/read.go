@@ -5,8 +5,8 @@ import (
 	"errors"
 	"iter"
 
-	"github.com/warmlog/warmlog/commitlog"
-	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/timesearch"
 	"github.com/warmlog/warmlog/internal/store/record"
 	"github.com/warmlog/warmlog/message"

@@ -6,10 +6,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/warmlog/warmlog/commitlog"
-	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
-	"github.com/warmlog/warmlog/internal/base/private"
+	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/message"
@@ -202,7 +201,7 @@ func (l *Ledger) Refresh(ctx context.Context) error {
 	if l.refusal.isOver(s, l.options.IsMaster(), time.Now()) {
 		l.refusal = refusal{}
 	}
-	if bytes := private.Of(l.options.Appender).ProbeBytes(); l.options.IsMaster() && s.ofProducers() < bytes {
+	if bytes := l.options.Appender.ProbeBytes(); l.options.IsMaster() && s.ofProducers() < bytes {
 		refused := refusal{err: l.noRoom(s), bytes: max(bytes, l.refusal.bytes), at: time.Now()}
 		refused.free = s.free - s.ofProducers() + refused.bytes
 		l.refusal = refused

@@ -1,6 +1,6 @@
 package work
 
-import "github.com/warmlog/warmlog/consumequeue"
+import "github.com/warmlog/warmlog/internal/files/consumequeue"
 
 const (
 	// JournalTopic is warmlog.JournalTopic.

@@ -3,7 +3,7 @@ package work
 import (
 	"context"
 
-	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 )
 
 // debtLocked counts the debt: the disk space that delivering all waiting messages takes, in bytes.

@@ -1,6 +1,6 @@
 package work
 
-import "github.com/warmlog/warmlog/consumequeue"
+import "github.com/warmlog/warmlog/internal/files/consumequeue"
 
 // Tally adds up the sizes of the records in a range of a queue. It reads only the entries by which the range differs
 // from the previous one, so that a long queue is not read again for each decision. The zero value is ready for use.

@@ -8,11 +8,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/warmlog/warmlog/commitlog"
-	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/base/private"
-	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
@@ -153,7 +151,7 @@ func (p *Parts) Timeline() *age.Timeline {
 		Paths: p.Paths, Log: p.Log.Log, Logger: Logger, End: p.Appender.End, LastFall: p.Dispatcher.TimeFall,
 		Clock: p.Clock,
 	})
-	wake.Of(p.Appender).TimeFell = t.NoteAppendedFall
+	p.Appender.TimeFell = t.NoteAppendedFall
 	return t
 }
 
@@ -183,7 +181,7 @@ func (p *Parts) AppendOwn(t testing.TB, m *message.Message, effect generation.Ef
 	t.Helper()
 	m.BornHost = host
 	records := []commitlog.Record{{Data: message.AppendRecord(nil, m, host, false), Queue: &p.nextOwn[m.QueueID]}}
-	private.Of(&records[0]).SetEffect(effect)
+	records[0].Effect = effect
 	Must(t, p.Appender.Append(records, p.Now.UnixMilli()))
 	Must(t, p.Appender.Commit(t.Context(), p.Appender.End()))
 	return records[0]

@@ -26,7 +26,7 @@ func TestPlantedBugsOfExactlyOnce(t *testing.T) {
 	const (
 		batch, log  = "internal/store/dedup/batch.go", "internal/store/dedup/log.go"
 		wait        = "b.end = max(b.end, s.endOfOriginal(original))"
-		expectation = "private.Of(p).SetExpectation(b.expected)"
+		expectation = "p.Expected = b.expected"
 	)
 	planted.Check(t, []planted.Bug{
 		bug("do not load the window", kills, "deduplication.go", "end := s.appender.Written()",
@@ -52,7 +52,7 @@ func TestPlantedBugsOfExactlyOnce(t *testing.T) {
 				end := *p.Queue
 				s.appender.Unlock()
 				if end == b.expected.End {
-					private.Of(p).SetExpectation(nil)
+					p.Expected = nil
 				}
 			}`),
 		bug("check the visible end", kills, "append.go", expectation, `OLD

@@ -12,7 +12,7 @@ func TestPlantedBugs(t *testing.T) {
 	const copied = "\t\ta.storeLocked(a.mu.cur, b)\n"
 	planted.Check(t, []planted.Bug{
 		{Name: "acknowledge before write", Test: "TestKillKeepsAcknowledgedMessages/flushed_false_crc_false", Program: "tests/crash", Env: rounds("1"),
-			Edits: []planted.Edit{{File: "commitlog/appender.go", Old: copied, New: `
+			Edits: []planted.Edit{{File: "internal/files/commitlog/appender.go", Old: copied, New: `
 				if mapped, at := a.mu.cur.mapped, a.mu.pos-a.mu.cur.Base; planted("acknowledge before write") {
 					b = append([]byte(nil), b...)
 					mapped.Acquire()
@@ -22,33 +22,33 @@ func TestPlantedBugs(t *testing.T) {
 				}
 				` + copied}}},
 		{Name: "call back before write", Test: "TestAsyncAppendsAreInTheFileAtTheirCallback", Program: "tests/store",
-			Edits: []planted.Edit{{File: "commitlog/write.go", Old: "|| !a.buffering.Load() {",
+			Edits: []planted.Edit{{File: "internal/files/commitlog/write.go", Old: "|| !a.buffering.Load() {",
 				New: `|| !a.buffering.Load() || planted("call back before write") {`}}},
 		{Name: "publish before write", Test: "TestReadersSeeWholeRecordsAtLogEnd/durability_1", Program: "tests/crash", Env: rounds("1"),
-			Edits: []planted.Edit{{File: "commitlog/appender.go", Old: copied, New: `
+			Edits: []planted.Edit{{File: "internal/files/commitlog/appender.go", Old: copied, New: `
 				if planted("publish before write") {
 					a.log.SetMax(a.mu.pos + int64(len(b)))
 				}
 				` + copied}}},
 		{Name: "prepare pages by plain stores", Test: "TestReadersSeeWholeRecordsAtLogEnd/durability_1", Program: "tests/crash", Env: rounds("1"),
-			Edits: []planted.Edit{{File: "commitlog/preallocate.go", Old: "if p.synced.Swap(false) {", New: `if p.synced.Swap(false) || planted("prepare pages by plain stores") {`},
-				{File: "commitlog/preallocate.go", Old: "atomic.OrUint32((*uint32)(unsafe.Pointer(&b[at])), 0)", New: `
+			Edits: []planted.Edit{{File: "internal/files/commitlog/preallocate.go", Old: "if p.synced.Swap(false) {", New: `if p.synced.Swap(false) || planted("prepare pages by plain stores") {`},
+				{File: "internal/files/commitlog/preallocate.go", Old: "atomic.OrUint32((*uint32)(unsafe.Pointer(&b[at])), 0)", New: `
 					if word := (*uint32)(unsafe.Pointer(&b[at])); planted("prepare pages by plain stores") {
 						*word = 0
 					} else {
 						atomic.OrUint32(word, 0)
 					}`}}},
 		{Name: "ignore failed syncs", Test: "TestFailedSystemCallsAreReported/fdatasync_EIO", Program: "tests/crash", Env: rounds("4"),
-			Edits: []planted.Edit{{File: "commitlog/groupcommit.go", Old: "fsutil.SyncData(w.file); err != nil", New: `fsutil.SyncData(w.file); err != nil && !planted("ignore failed syncs")`}}},
+			Edits: []planted.Edit{{File: "internal/files/commitlog/groupcommit.go", Old: "fsutil.SyncData(w.file); err != nil", New: `fsutil.SyncData(w.file); err != nil && !planted("ignore failed syncs")`}}},
 		{Name: "ignore failed syncs", Test: "TestFailedSyncStopsAppends/flushed_true", Program: "tests/crash", Env: rounds("1")},
 		{Name: "sync after a failure", Test: "TestFailedSystemCallsAreReported/pwrite64_EIO", Program: "tests/crash", Env: rounds("8"),
 			Edits: []planted.Edit{
-				{File: "commitlog/groupcommit.go", Old: "\n\t\tif err := a.Failed(); err != nil {", New: "\n\t\tif err := a.Failed(); err != nil && !planted(\"sync after a failure\") {"},
-				{File: "commitlog/write.go", Old: "past them.\n\tif err := a.Failed(); err != nil {",
+				{File: "internal/files/commitlog/groupcommit.go", Old: "\n\t\tif err := a.Failed(); err != nil {", New: "\n\t\tif err := a.Failed(); err != nil && !planted(\"sync after a failure\") {"},
+				{File: "internal/files/commitlog/write.go", Old: "past them.\n\tif err := a.Failed(); err != nil {",
 					New: "\n\tif err := a.Failed(); err != nil && !planted(\"sync after a failure\") {"},
-				{File: "commitlog/write.go", Old: "if len(chunks) == 0 {",
+				{File: "internal/files/commitlog/write.go", Old: "if len(chunks) == 0 {",
 					New: `if len(chunks) == 0 && !planted("sync after a failure") {`},
-				{File: "commitlog/groupcommit.go", Old: "syncing.Unlock()\n\tif err != nil {", New: "syncing.Unlock()\n\tif err != nil && !planted(\"sync after a failure\") {"}}},
+				{File: "internal/files/commitlog/groupcommit.go", Old: "syncing.Unlock()\n\tif err != nil {", New: "syncing.Unlock()\n\tif err != nil && !planted(\"sync after a failure\") {"}}},
 		{Name: "keep the tail", Test: "TestTruncatedTailDoesNotReturn", Program: "tests/crash", Env: rounds("1"),
 			Edits: []planted.Edit{{File: "internal/store/segments/tail.go",
 				Old: "if err := writeZeros(", New: `if planted("keep the tail") {

@@ -24,7 +24,7 @@ import (
 type files struct {
 	dir   string
 	per   int64 // entries of a file
-	cache *FileCache
+	cache *mapfile.Cache
 	mu    sync.Mutex // held to replace open
 	// open has the files that were read, in order. Immutable.
 	open atomic.Pointer[[]*file]

@@ -55,10 +55,10 @@ func (a *Appender) ReadRaw(off int64, b []byte) (int, error) {
 // In Written mode they are visible when it returns, in Flushed mode after [Appender.Commit]. The records of a batch
 // wait for its last one. If the disk becomes full, a part may have been appended: see [Appender.End]. AppendRaw must
 // not be called concurrently, nor with Append.
-func (a *Appender) AppendRaw(off int64, b []byte) error { return a.appendRawWith(reserve.None, off, b) }
+func (a *Appender) AppendRaw(off int64, b []byte) error { return a.AppendRawWith(reserve.None, off, b) }
 
-// appendRawWith is [Appender.AppendRaw] for bytes that may use a part of the store's reserve.
-func (a *Appender) appendRawWith(access reserve.Access, off int64, b []byte) error {
+// AppendRawWith is [Appender.AppendRaw] for bytes that may use a part of the store's reserve.
+func (a *Appender) AppendRawWith(access reserve.Access, off int64, b []byte) error {
 	last, err := CheckRaw(off, b, a.log.SegmentSize())
 	headOnly := len(b) == message.BlankSize && LongBlank(off, b, a.log.SegmentSize()) > 0
 	listed, isCorrupt := a.listedAs(off, int64(len(b)))
@@ -119,7 +119,7 @@ func (a *Appender) appendRawWith(access reserve.Access, off int64, b []byte) err
 // listedAs returns the corrupt range for which n bytes at a physical offset stand, if the store has announced one. They
 // are all its bytes, or zeros follow them up to the end of the segment.
 func (a *Appender) listedAs(off, n int64) (corrupt.Range, bool) {
-	r, ok := a.o.corrupt.At(off)
+	r, ok := a.o.Corrupt.At(off)
 	return r, ok && r.From == off && (n == r.Size() || n < r.Size() && r.To%a.log.SegmentSize() == 0)
 }
 
@@ -298,7 +298,7 @@ func (a *Appender) boundary(known, to int64) int64 {
 	defer scan.Close()
 	for {
 		open.from, open.to = scan.skipBatches(open.from)
-		listed, ok := a.o.corrupt.At(open.to)
+		listed, ok := a.o.Corrupt.At(open.to)
 		if !ok || listed.To > to {
 			return open.from
 		}
@@ -318,17 +318,13 @@ func raise(n *atomic.Int64, to int64) {
 }
 
 // Truncate ends the log at a physical offset at which a record or blank ends. Nothing may be appended at the same time.
-// If the offset lies within a batch, the high watermark falls to the beginning of that. For an offset within a record
-// or beyond the end, Truncate returns [ErrDiscontinuous] and changes nothing.
+// If the offset lies within a batch, the high watermark falls to the beginning of that.
 //
 // The caller changes the files in a callback, during which nothing is written: it deletes the segments above the offset,
 // replaces the one that contains it by a file without the bytes above, and calls [Log.Reopen] and [Log.Drop]. Mapped
 // bytes of the old files stay valid. After a later error the log takes no more appends.
 func (a *Appender) Truncate(ctx context.Context, off int64, files func() error) error {
 	if err := a.Commit(ctx, a.End()); err != nil { // calls of Commit for the truncated records must return
-		return err
-	}
-	if err := a.checkTruncation(off); err != nil {
 		return err
 	}
 	for leader := false; !leader; { // keep others from leading a round
@@ -353,7 +349,7 @@ func (a *Appender) Truncate(ctx context.Context, off int64, files func() error) 
 		return a.fail(err)
 	}
 	a.log.min.Store(min(a.log.Min(), off))
-	_ = a.o.corrupt.Truncate(off) // its next change writes the file again, and readers check the bytes
+	_ = a.o.Corrupt.Truncate(off) // its next change writes the file again, and readers check the bytes
 	_ = a.closeDirty()            // Commit has synced them
 	if s := a.log.Segment(off); s != nil {
 		if err := a.continueLocked(s, off); err != nil {

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 )
 
 // commitLog is a log in memory with the records of one queue, in physical order.

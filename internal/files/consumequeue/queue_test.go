@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -24,7 +24,7 @@ import (
 
 // newQueue returns a queue with a number of entries per file.
 func newQueue(dir string, log *commitLog, entries int64) (*consumequeue.Queue, *consumequeue.Options) {
-	o := &consumequeue.Options{Dir: dir, FileSize: entries * consumequeue.EntrySize, Files: consumequeue.NewFileCache(0), Log: log,
+	o := &consumequeue.Options{Dir: dir, FileSize: entries * consumequeue.EntrySize, Files: mapfile.NewCache(0), Log: log,
 		Dirty: func(*consumequeue.Queue) {}}
 	return consumequeue.NewQueue("T", 0, o), o
 }

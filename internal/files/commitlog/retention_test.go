@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/warmlog/warmlog/commitlog"
+	"github.com/warmlog/warmlog/internal/files/commitlog"
 )
 
 // appendAt appends a record at a time of the clock, and returns its store time.

@@ -37,10 +37,7 @@ func (a *Appender) makeRoomLocked(records []Record, mapped bool) error {
 	}
 	space := a.prepared.space
 	space.SetFollowing(false)
-	cost, access := a.entryCostLocked(records), records[0].access
-	if records[0].UsesHeadroom {
-		access = reserve.All
-	}
+	cost, access := a.entryCostLocked(records), records[0].Access
 	if cost > 0 {
 		space.Charge(a.mu.pos+total, cost)
 		// An append that may use the reserve goes on, because it serves to free space.

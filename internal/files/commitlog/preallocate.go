@@ -57,7 +57,7 @@ var mayStoreMapped = fsutil.MayStoreMapped
 
 func (p *preallocator) start(a *Appender) {
 	p.a, p.last = a, -1
-	p.space = a.o.reserve
+	p.space = a.o.Reserve
 	if p.space == nil {
 		p.space = reserve.ForLog(a.log.dir)
 	}
@@ -74,7 +74,7 @@ func (p *preallocator) start(a *Appender) {
 func (p *preallocator) stop() {
 	p.quit()
 	p.done.Wait()
-	if p.a.o.reserve == nil {
+	if p.a.o.Reserve == nil {
 		p.space.Close()
 	}
 }

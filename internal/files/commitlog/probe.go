@@ -13,8 +13,7 @@ import (
 
 // CheckFiles stops appends if the directory or the last segment is gone, or if their file system has failed. It
 // writes nothing. Appends wait for it only after it has found something.
-func (p privateAppender) CheckFiles() {
-	a := p.a
+func (a *Appender) CheckFiles() {
 	a.mu.Lock()
 	last, file := a.lastLocked()
 	a.mu.Unlock()
@@ -51,15 +50,14 @@ func (a *Appender) checkFiles(last *Segment, file *os.File) error {
 }
 
 // Fail stops appends for a cause outside of the log.
-func (p privateAppender) Fail(cause error) { _ = p.a.fail(cause) }
+func (a *Appender) Fail(cause error) { _ = a.fail(cause) }
 
 // ProbeBytes returns the size of the append that a probe stands for. It is a page, unless that would create the next
 // segment earlier than the preallocator does.
-func (p privateAppender) ProbeBytes() int64 { return min(4096, p.a.log.SegmentSize()/segmentShare) }
+func (a *Appender) ProbeBytes() int64 { return min(4096, a.log.SegmentSize()/segmentShare) }
 
 // ProbeRoom is [Appender.Room] for an append of ProbeBytes.
-func (p privateAppender) ProbeRoom(isMaster bool) error {
-	a := p.a
+func (a *Appender) ProbeRoom(isMaster bool) error {
 	// A log gets its first segment with its first record. Only a disk that is nearly full is worth an attempt.
 	if len(a.log.Segments()) == 0 && (!isMaster || fsutil.Free(a.log.dir) > 2*maxSpare) {
 		return nil
@@ -67,5 +65,5 @@ func (p privateAppender) ProbeRoom(isMaster bool) error {
 	if isMaster {
 		a.prepared.space.SetFollowing(false) // as the first append after a promotion does
 	}
-	return a.Room(p.ProbeBytes())
+	return a.Room(a.ProbeBytes())
 }

@@ -10,12 +10,11 @@ import (
 
 // A queue repairs the files that contradict its options and its bounds. If the caller has given wrong ones, such a
 // repair would destroy valid entries. So the queue first asks the log about the entries that it would lose.
-//
-// A store is exempt. It has recorded its sizes and bounds, and the checks would cost reads for each of its queues.
+// Options.NoGuards omits that.
 
 // checkWritable returns an error if the queue must not change its files.
 func (q *Queue) checkWritable() error {
-	if q.o.ReadOnly && !q.o.isOfStore {
+	if q.o.ReadOnly && !q.o.NoGuards {
 		return fmt.Errorf("%s: the queue is read-only: open it without Options.ReadOnly to change files", q.files.dir)
 	}
 	return q.checkFileSize()
@@ -23,7 +22,7 @@ func (q *Queue) checkWritable() error {
 
 // checkFileSize returns an error if a writable queue has files of another size, with entries that it would lose.
 func (q *Queue) checkFileSize() error {
-	if q.o.isOfStore || q.o.ReadOnly || q.sizeChecked.Load() {
+	if q.o.NoGuards || q.o.ReadOnly || q.sizeChecked.Load() {
 		return nil
 	}
 	if q.files.per <= 0 {
@@ -64,8 +63,8 @@ func (q *Queue) checkOtherSize(path string) error {
 	for off, tries := r.next(lost, end), 0; off < end && tries < maxTries; off, tries = r.next(off+1, end), tries+1 {
 		// An expired entry counts, too, because it has the numbering.
 		if e := r.at(off); e.Offset < q.o.Log.Min() || q.holds(off, e) {
-			return fmt.Errorf("%w: %s has %d bytes, not %d: set Options.FileSize to the result of FindFileSize; "+
-				"Queue.Resize can then change it", layout.ErrFileSize, path, size, q.files.per*EntrySize)
+			return fmt.Errorf("%w: %s has %d bytes, not %d: set Options.FileSize to the result of FindFileSize",
+				layout.ErrFileSize, path, size, q.files.per*EntrySize)
 		}
 	}
 	return r.err
@@ -74,7 +73,7 @@ func (q *Queue) checkOtherSize(path string) error {
 // checkEnd compares the end of a reopened queue with its files. It returns an error if an entry in memory would replace
 // that of an earlier record. isBehind is set if the files have further messages, whose entries must stay.
 func (q *Queue) checkEnd(st *state) (isBehind bool, err error) {
-	if q.o.isOfStore || q.endChecked.Load() {
+	if q.o.NoGuards || q.endChecked.Load() {
 		return false, nil
 	}
 	r := q.fileReader()
@@ -82,8 +81,7 @@ func (q *Queue) checkEnd(st *state) (isBehind bool, err error) {
 		tail, _ := st.tailFrom(off)
 		if e := r.at(off); e.Offset < Decode(tail).Offset && q.holds(off, e) {
 			return false, fmt.Errorf("%s: the flush would overwrite the entry of message %d: open the queue with "+
-				"Options.Recovered at the end of the log, and continue where Queue.Bounds ends; Queue.Rewind can "+
-				"then remove messages", q.files.dir, off)
+				"Options.Recovered at the end of the log, and continue where Queue.Bounds ends", q.files.dir, off)
 		}
 	}
 	last := q.reader(st).at(st.max - 1)                               // an entry below it belongs to a former numbering

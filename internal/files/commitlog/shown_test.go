@@ -5,8 +5,6 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
-
-	"github.com/warmlog/warmlog/internal/base/wake"
 )
 
 // Dispatch waits like this.
@@ -17,7 +15,7 @@ func TestOnlyVisibleRecordsWakeTheirWaiter(t *testing.T) {
 			looks, seen = new(atomic.Int64), new(atomic.Int64)
 			l.a.SetLimit(0)
 			go func() {
-				_ = wake.Of(l.a).Shown.Wait(t.Context(), func() bool { // until the end of the test
+				_ = l.a.WaitShown(t.Context(), func() bool { // until the end of the test
 					looks.Add(1)
 					seen.Store(l.Max())
 					return false

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 )
 
 func TestTableListsTheQueuesOfOneTopic(t *testing.T) {

@@ -17,7 +17,8 @@ import (
 // ErrNoSpace is returned if the disk has no space for a record. The log is unchanged, and a later append may succeed.
 var ErrNoSpace = reserve.ErrNoSpace
 
-const defaultSegmentSize = layout.RocketMQSegmentSize
+// DefaultSegmentSize is the size in bytes of the segments of a log for which no other one is set.
+const DefaultSegmentSize = layout.RocketMQSegmentSize
 
 // segmentWriter is a segment that is open for writing.
 type segmentWriter struct {

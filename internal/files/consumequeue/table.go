@@ -6,9 +6,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-
-	"github.com/warmlog/warmlog/internal/files/generation"
-	"github.com/warmlog/warmlog/internal/files/queueids"
 )
 
 // Table finds queues by topic and id. A lookup takes no lock, allocates nothing, and hashes the topic once: each
@@ -18,14 +15,8 @@ type Table struct {
 	mu    sync.Mutex             // held to add or remove a queue
 	count int                    // of queues; guarded by mu
 	used  int                    // slots with a queue or with vacated; guarded by mu
-	//lint:ignore U1000 package queueids uses it
-	ids
+	ids   topicIDs
 }
-
-// ids is an alias, so that the embedded field is not exported.
-//
-//lint:ignore U1000 package queueids uses it
-type ids = queueids.Index
 
 // slot holds a queue. The hash is stored before the queue.
 type slot struct {
@@ -77,8 +68,8 @@ func (t *Table) Ensure(topic string, id int32, create func() *Queue) *Queue {
 		t.resizeLocked()
 	}
 	q := create()
-	generation.Begin(q, topic, id)
-	queueids.Add(t, topic, id) // first, so that a reader that finds the queue also finds its id
+	q.History.Begin(topic, id)
+	t.ids.add(topic, id) // first, so that a reader that finds the queue also finds its id
 	place(*t.slots.Load(), q)
 	t.count++
 	t.used++
@@ -87,7 +78,7 @@ func (t *Table) Ensure(topic string, id int32, create func() *Queue) *Queue {
 
 // IDs returns the ids of the queues of a topic that exist, in ascending order. Other topics do not add to its cost.
 func (t *Table) IDs(topic string) []int32 {
-	return slices.DeleteFunc(queueids.Possible(t, topic), func(id int32) bool {
+	return slices.DeleteFunc(t.PossibleIDs(topic), func(id int32) bool {
 		q := t.Get(topic, id)
 		return q == nil || !q.Exists()
 	})
@@ -124,7 +115,7 @@ func (t *Table) Remove(q *Queue) bool {
 	}
 	slots[i&mask].queue.Store(vacated)
 	t.count--
-	queueids.Remove(t, q.topic, q.id)
+	t.ids.remove(q.topic, q.id)
 	if len(slots) > max(minSlots, 16*t.count) {
 		t.resizeLocked()
 	}
@@ -161,8 +152,3 @@ func (t *Table) All() []*Queue {
 		return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.id, b.id))
 	})
 }
-
-// history implements generation.Queue.
-//
-//lint:ignore U1000 package generation uses it
-type history = generation.History

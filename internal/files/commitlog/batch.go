@@ -16,8 +16,8 @@ func checkRecords(records []Record) error {
 		if r.Queue != nil && *r.Queue == generation.Removed {
 			return generation.ErrRemoved
 		}
-		if r.expected != nil && r.expected.End != *r.Queue {
-			r.expected.Actual = *r.Queue
+		if r.Expected != nil && r.Expected.End != *r.Queue {
+			r.Expected.Actual = *r.Queue
 			return generation.ErrUnexpected
 		}
 		if r.Continues && i < len(records)-1 && !message.CanContinueBatch(r.Data) {
