@@ -19,7 +19,7 @@ import (
 // admission selects the limits that apply to an append.
 type admission struct {
 	class     work.Class
-	submitted bool             // by Replica.Submit
+	submitted bool             // by inner.Submit
 	commit    *message.Message // the record of PutOptions.Commit, or nil
 	inherited inheritedKeys    // of the results of that commit; nil until they have duplicates
 	term      int64            // in which that commit was checked
@@ -58,7 +58,7 @@ func (s *Store) admit(ctx context.Context, b *appendBatch, mayBeDuplicate bool) 
 	if s.Role() != getmessage.Master {
 		return parts.Of(s).RefuseAsSlave(fmt.Errorf("%w: the store is a slave", ErrRole))
 	}
-	if b.commit != nil && b.term != s.Replica().Term() {
+	if b.commit != nil && b.term != s.term() {
 		return fmt.Errorf("%w: the role has changed", ErrRole)
 	}
 	if err := s.health.Failure(); err != nil {

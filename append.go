@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/positions"
+	"github.com/warmlog/warmlog/internal/store/acks"
 	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
@@ -55,7 +56,7 @@ type Appended struct {
 	Size           int32 // bytes of the record
 	StoreTimestamp int64 // ms since 1970
 	// Replicas is the number of other stores that had the message when its append returned. It is 0 unless
-	// appends wait for replicas: see [Replica.SetReplicas].
+	// appends wait for replicas: see package replication.
 	Replicas int
 	// QueueID is the queue of the message. It differs from the requested one only for a duplicate.
 	QueueID int32
@@ -103,8 +104,8 @@ type PutOptions struct {
 	// disk has space for those of its oldest segment: see [ResultsTooLarge]. So if you choose the queues yourself, go
 	// on with the other ones after [ErrNoSpace], and repeat the call later.
 	//
-	// Results can be stored a second time in three cases: after a reset of the group, after a fail-over to a node of
-	// release 0.4, and if the newest record of a commit is corrupt at all nodes.
+	// Results can be stored a second time in two cases: after a reset of the group, and if the newest record of a
+	// commit is corrupt at all nodes.
 	Commit *Commit
 	// Input, unless it is nil, makes the messages the results of a consumer that commits later by itself, such as an
 	// adapter whose handlers acknowledge. They then get the disk space that a Commit would give them, so that the
@@ -146,18 +147,13 @@ func (s *Store) Put(ctx context.Context, o PutOptions, ms ...*message.Message) (
 
 // Append is [Store.Put] for one message, with the store's durability. If an error comes with a place, whose Size is not
 // 0, or is [ErrFailed], the message may be stored: a retry is only safe with a UniqueKey.
-func (s *Store) Append(ctx context.Context, m *message.Message) (Appended, error) {
-	return s.appendOne(ctx, m, StoreDefault)
-}
-
-// appendOne appends a message without an allocation.
-func (s *Store) appendOne(ctx context.Context, m *message.Message, d Durability) (at Appended, err error) {
+func (s *Store) Append(ctx context.Context, m *message.Message) (at Appended, err error) {
 	b := batches.Get().(*appendBatch)
 	defer b.giveBack()
 	ctx, b.ended = s.admitContext(ctx)
-	if err = s.submit(ctx, b, d, nil, m); err == nil {
+	if err = s.submit(ctx, b, StoreDefault, nil, m); err == nil {
 		b.place(0, &at)
-		at.Replicas, err = s.commitAll(ctx, b.end, b.replicas, d)
+		at.Replicas, err = s.commitAll(ctx, b.end, b.replicas, StoreDefault)
 	}
 	return at, err
 }
@@ -177,37 +173,59 @@ func (s *Store) appendOne(ctx context.Context, m *message.Message, d Durability)
 // is not enough: another writer can fill the gap, so that the next call finds the end that it expects.
 //
 // A few calls do wait: the repetition of a PutOptions.UniqueKey for the sync of its original in a Flushed store, and a
-// Commit that must save the table of offsets, as on a full disk or with a slave of release 0.4.
+// Commit that must save the table of offsets, as on a full disk.
 func (s *Store) PutAsync(
 	ctx context.Context, o PutOptions, done func([]Appended, error), ms ...*message.Message,
 ) (accepted bool) {
 	p := &pendingPut{done: done}
-	p.ack = ack{put: p, replicas: s.replicas.Load()} // a refusal joins the batch of its neighbours
-	if p.err = s.acks.awaitRoom(ctx); p.err == nil {
+	p.ack = acks.Ack{Call: p, Replicas: s.replicas.Load().awaited()} // a refusal joins the batch of its neighbours
+	if p.err = s.acks.AwaitRoom(ctx); p.err == nil {
 		p.placed, p.err = s.put(ctx, putCall{o, &p.ack}, ms)
 	}
-	s.acks.add(s, p.ack)
-	return p.err == nil || p.ack.end > 0
+	s.acks.Add(p.ack)
+	return p.err == nil || p.ack.End > 0
 }
 
-// AppendAsync is a short form of [Store.PutAsync] for one message, which allocates nothing. It differs in two ways:
-//
-//   - If the message is refused, done is called before AppendAsync returns, and so before earlier callbacks.
-//   - With 64 MiB in flight, it waits for the disk and the replicas, but never for callbacks. So done must not block.
-func (s *Store) AppendAsync(m *message.Message, d Durability, done func(Appended, error)) {
+// pendingPut is a call of PutAsync that waits for its callback.
+type pendingPut struct {
+	ack    acks.Ack
+	placed []Appended
+	err    error // before the wait
+	done   func([]Appended, error)
+}
+
+// Complete calls back with the result of the wait.
+func (p *pendingPut) Complete(replicas int, err error) {
+	for i := range p.placed {
+		p.placed[i].Replicas = replicas
+	}
+	if p.done != nil {
+		p.done(p.placed, cmp.Or(err, p.err))
+	}
+}
+
+// AppendAsync implements [parts.Appends].
+func (s inner) AppendAsync(m *message.Message, isFlushed bool, done func(parts.Appended, error)) {
 	if done == nil {
-		done = func(Appended, error) {}
+		done = func(parts.Appended, error) {}
+	}
+	d := StoreDefault
+	if isFlushed {
+		d = Flushed
 	}
 	b := batches.Get().(*appendBatch)
 	defer b.giveBack()
 	b.buffered = true
 	many := false
 	err := s.submit(context.Background(), b, d, func() { // within submit, so that Close waits for it
-		many = s.acks.add(s, ack{end: b.end, flush: s.flushes(d), replicas: b.replicas, at: b.result(0), done: done})
+		at := parts.Appended(b.result(0))
+		many = s.acks.Add(acks.Ack{
+			End: b.end, Bytes: int64(at.Size), Flush: s.flushes(d), Replicas: b.replicas.awaited(), At: at, Done: done,
+		})
 	}, m)
 	switch {
 	case err != nil:
-		done(Appended{}, err)
+		done(parts.Appended{}, err)
 	case many: // commitAll delays the producer; done reports its error
 		_, _ = s.commitAll(context.Background(), b.end, b.replicas, d)
 	}
@@ -216,7 +234,7 @@ func (s *Store) AppendAsync(m *message.Message, d Durability, done func(Appended
 // putCall is a call of Put or PutAsync.
 type putCall struct {
 	PutOptions
-	async *ack // nil for Put; else it gets what the call has to wait for
+	async *acks.Ack // nil for Put; else it gets what the call has to wait for
 }
 
 func (s *Store) put(ctx context.Context, o putCall, ms []*message.Message) ([]Appended, error) {
@@ -298,7 +316,7 @@ func (s *Store) putWithCommit(
 	if isEmpty {
 		return nil, nil
 	}
-	b.term = s.Replica().Term() // first: the commit is checked against the log of this term
+	b.term = s.term() // first: the commit is checked against the log of this term
 	b.class.Origin = work.Repeatable
 	if len(ms) > 0 {
 		input := &work.Position{Group: c.Group, Topic: c.Topic, QueueID: c.QueueID, Offset: c.From}
@@ -343,7 +361,7 @@ func (s *Store) awaitPlaces(ctx context.Context, b *appendBatch, d Durability, m
 	var held int
 	var err error
 	if a := b.async; a != nil {
-		a.end, a.flush, a.replicas, a.put.bytes = b.end, s.flushes(d), b.replicas, int64(len(b.buf))
+		a.End, a.Flush, a.Replicas, a.Bytes = b.end, s.flushes(d), b.replicas.awaited(), int64(len(b.buf))
 	} else {
 		held, err = s.commitAll(ctx, b.end, b.replicas, d)
 	}
@@ -373,8 +391,8 @@ func (s *Store) commit(ctx context.Context, end int64, d Durability) error {
 	return nil
 }
 
-// awaitHeld is parts.Parts.AwaitHeld.
-func (s *Store) awaitHeld(ctx context.Context, end int64) error {
+// AwaitHeld implements [parts.Appends].
+func (s inner) AwaitHeld(ctx context.Context, end int64) error {
 	_, err := s.commitAll(ctx, end, s.replicas.Load(), Flushed)
 	return err
 }
@@ -394,7 +412,7 @@ func (s *Store) flushes(d Durability) bool { return d == Flushed || s.options.Du
 // nothing of changes that an earlier fail-over has lost. The error is [ErrNoSpace] if a full disk keeps the progress of
 // a group in memory. All other changes are safe then.
 func (s *Store) Sync(ctx context.Context) error {
-	term, r := s.Replica().Term(), s.replicas.Load()
+	term, r := s.term(), s.replicas.Load()
 	if err := s.admitSync(); err != nil {
 		return err
 	}
@@ -421,7 +439,7 @@ func (s *Store) admitSync() error {
 	if s.closed.Load() {
 		return ErrClosed
 	}
-	if err := s.replicasRefusal(); err != nil {
+	if err := s.inner().ReplicasRefusal(); err != nil {
 		return err
 	}
 	if s.Role() != getmessage.Master {

@@ -206,14 +206,14 @@ func (s *Store) openArchive(ctx context.Context) error {
 type archiveHost struct{ retentionHost }
 
 func (h archiveHost) Leads() bool {
-	return h.MayRoll() || h.IsMaster() && errors.Is(h.s.replicasRefusal(), parts.ErrTooFew)
+	return h.MayRoll() || h.IsMaster() && errors.Is(h.s.inner().ReplicasRefusal(), parts.ErrTooFew)
 }
 
 func (h archiveHost) Inherited() int64 { return cmp.Or(h.s.inherited.Load(), h.s.recovered.End) }
 
 func (h archiveHost) Append(ctx context.Context, term int64, origin work.Origin, m *message.Message) (int64, error) {
-	class, r := work.Class{Origin: origin, ReplicasOptional: true}, h.s.Replica()
-	at, wait, err := r.submitAs(ctx, class, term, Ordinary, m)
+	class, r := work.Class{Origin: origin, ReplicasOptional: true}, h.s.inner()
+	at, wait, err := r.Submit(ctx, class, term, m)
 	if err != nil {
 		return 0, err
 	}

@@ -3,6 +3,7 @@ package warmlog
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/warmlog/warmlog/internal/store/backlogcache"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/trim"
+	"github.com/warmlog/warmlog/internal/store/view"
 )
 
 const (
@@ -177,8 +179,8 @@ func (s *Store) coldStats() ColdStats {
 	}
 }
 
-// prefetch is the [remote.Prefetcher] of the store. It ignores errors, which the reader gets from its own pull.
-func (s *Store) prefetch(ctx context.Context, p remote.Position) {
+// Prefetch implements [parts.Reads].
+func (s inner) Prefetch(ctx context.Context, p remote.Position) {
 	if p.Offset < 0 {
 		var ok bool
 		if p.Offset, ok = s.prefetchFirst(ctx, p.Name); !ok {
@@ -215,7 +217,7 @@ func (s *Store) prefetchAt(ctx context.Context, p remote.Position) (first int64,
 // sweep requests the next messages of the other pulls from a slave, after one has waited for a round trip.
 func (s *Store) sweep(reqs []getmessage.Request, missed int) {
 	name := func(r *getmessage.Request) remote.Name { return remote.Name(*readerOf(r)) }
-	s.fetched.Sweep(name(&reqs[0]), s.prefetch, func() (next []remote.Position) {
+	s.fetched.Sweep(name(&reqs[0]), s.inner().Prefetch, func() (next []remote.Position) {
 		for i := 1; i < len(reqs); i++ {
 			r := &reqs[(missed+i)%len(reqs)]
 			next = append(next, remote.Position{Name: name(r), Offset: r.Offset})
@@ -223,3 +225,26 @@ func (s *Store) sweep(reqs []getmessage.Request, missed int) {
 		return next
 	})
 }
+
+// supplyHost is the [supply.Store].
+type supplyHost struct{ *Store }
+
+func (h supplyHost) Answer(ctx context.Context, req *getmessage.Request, b *getmessage.Batch) error {
+	_, err := h.answer(ctx, req, b)
+	return err
+}
+
+func (h supplyHost) AwaitVisible(ctx context.Context) (int64, error) {
+	err := h.dispatch.AwaitVisible(ctx)
+	return h.dispatch.Offset(), h.explained(err)
+}
+
+func (h supplyHost) FindQueue(ctx context.Context, topic string, id int32) (view.Queue, bool, error) {
+	q, err := h.queue(ctx, topic, id)
+	if errors.Is(err, ErrUnknownQueue) {
+		return q, false, nil
+	}
+	return q, err == nil, err
+}
+
+func (h supplyHost) ReadAheadBudget() int64 { return h.readAheadBudget() }

@@ -140,7 +140,7 @@ func (s *Store) asResults(b *appendBatch, in *Input, ms []*message.Message) []*m
 	if len(ms) == 0 || s.groups == nil || s.replicas.Load() == nil {
 		return ms
 	}
-	b.commit, b.term = s.groups.EmptyRecord(), s.Replica().Term()
+	b.commit, b.term = s.groups.EmptyRecord(), s.term()
 	b.inherited = make(inheritedKeys, len(ms)) // keys count as in any other Put
 	return append(slices.Clip(ms), b.commit)
 }

@@ -27,8 +27,8 @@ import (
 //
 // Some messages repeat a key on purpose, and are never duplicates: deliveries of timers and delay levels, commits and
 // rollbacks of transactions, dead letters of groups, messages with ReconsumeTimes above 0, messages for topics that
-// begin with %RETRY% or %DLQ%, and those of [Replica.Submit] and of Forward and Complete in package group. For results
-// that have the key of their input, see [PutOptions].Commit.
+// begin with %RETRY% or %DLQ%, and those of Forward and Complete in package group. For results that have the
+// key of their input, see [PutOptions].Commit.
 //
 // In the store of package broker, a message from one of RocketMQ's clients is a duplicate only if it has the same body.
 // The store recognizes those messages by their property CLUSTER. For others that you append to it, only keys are
@@ -146,8 +146,8 @@ func (s *Store) endOfOriginal(p dedup.Place) int64 {
 	return s.appender.End()
 }
 
-// findDuplicate is parts.Parts.FindDuplicate.
-func (s *Store) findDuplicate(m *message.Message) *parts.Duplicate {
+// FindDuplicate implements [parts.Appends].
+func (s inner) FindDuplicate(m *message.Message) *parts.Duplicate {
 	if s.window == nil {
 		return nil
 	}

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"sync"
 
+	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
@@ -94,11 +95,22 @@ func (s *Store) deleteQueues(ctx context.Context, what scope) error {
 	if err != nil {
 		return fmt.Errorf("delete %s: %w", what, err)
 	}
-	x, err := s.submitDeletion(ctx, what, s.Replica().Term(), nil)
+	x, err := s.submitDeletion(ctx, what, s.term(), nil)
 	if err != nil {
 		return err
 	}
 	return x.wait(ctx)
+}
+
+// SubmitDeletion implements [parts.Appends].
+func (s inner) SubmitDeletion(
+	ctx context.Context, d work.Deletion,
+) (end int64, wait func(context.Context) error, err error) {
+	x, err := s.submitDeletion(ctx, scope{topic: d.Topic, isTopic: true}, d.Term, d.With)
+	if err != nil {
+		return 0, nil, err
+	}
+	return x.written.end, x.wait, nil
 }
 
 // submitDeletion appends the records that delete a topic or queue, in one batch after some others.
@@ -236,7 +248,7 @@ func (x *submittedDeletion) wait(ctx context.Context) error {
 	_, err := s.commitAll(ctx, end, x.written.replicas, Flushed)
 	x.report(err == nil)
 	if err == nil {
-		err = s.Replica().Await(ctx, func() bool { return s.log.Max() >= end || s.appender.End() < end })
+		err = s.inner().Await(ctx, func() bool { return s.log.Max() >= end || s.appender.End() < end })
 	}
 	if err == nil {
 		err = s.dispatch.AwaitVisible(ctx)
@@ -454,9 +466,6 @@ func (d *deletionState) run(ctx context.Context) {
 		missed, due := d.missed, d.due
 		d.missed, d.due = nil, nil
 		d.mu.Unlock()
-		if len(due) > 0 { // for earlier releases, which may open the store after a kill
-			_ = d.s.whileOpen(d.s.tombstones.Save) // the next checkpoint tries again, and reports a failure
-		}
 		d.s.reportDeleted(due)
 		if err := d.s.applyMissed(ctx, missed); err != nil && ctx.Err() == nil {
 			d.s.options.Logger.Warn("cannot apply a deletion record; its messages are shown", "error", err)
@@ -554,22 +563,18 @@ func (d *deletionState) release(list []Deletion, isConfirmed bool) (due []Deleti
 	return due
 }
 
-// This file is for earlier releases. Up to 0.5 a deletion has no record, so its tombstones travel beside the log, and
-// nodes can disagree on them after a fail-over.
+// A store can have tombstones without a record. Those travel beside the log, so nodes can disagree on them after a
+// fail-over. The rest of this file is for them.
 
-// ApplyDeletions adds the tombstones of a master to a slave. A new one must arrive before the log passes its position.
-// Otherwise the error is [ErrDiscontinuous].
-//
-// A slave needs this only for deletions of releases up to 0.5. Later ones are records, which it applies once they are
-// below its high watermark. A tombstone that it gets here holds even if its record never arrives.
-func (r Replica) ApplyDeletions(list []Deletion) error {
+// ApplyDeletions implements [parts.Follower].
+func (s inner) ApplyDeletions(list []Deletion) error {
 	var news []Deletion
-	err := r.whileOpen(func() (err error) {
-		news, err = r.applyDeletions(list)
+	err := s.whileOpen(func() (err error) {
+		news, err = s.applyDeletions(list)
 		return err
 	})
 	for _, one := range news {
-		r.options.Events.Deleted(one)
+		s.options.Events.Deleted(one)
 	}
 	return err
 }
@@ -593,7 +598,7 @@ func (s *Store) applyDeletions(list []Deletion) ([]Deletion, error) {
 		}
 		if end := s.appender.End(); one.Position < end {
 			const format = "%w: deletion of %s/%d at %d, the log ends at %d"
-			return nil, fmt.Errorf(format, ErrDiscontinuous, one.Topic, one.QueueID, one.Position, end)
+			return nil, fmt.Errorf(format, commitlog.ErrDiscontinuous, one.Topic, one.QueueID, one.Position, end)
 		}
 		news = append(news, one)
 	}
@@ -606,8 +611,8 @@ func (s *Store) applyDeletions(list []Deletion) ([]Deletion, error) {
 	return news, nil
 }
 
-// replaceTombstones is parts.Parts.ReplaceTombstones.
-func (s *Store) replaceTombstones(ctx context.Context, list []Deletion) error {
+// ReplaceTombstones implements [parts.Follower].
+func (s inner) ReplaceTombstones(ctx context.Context, list []Deletion) error {
 	var abandoned, missed []Deletion
 	for _, one := range list {
 		if !trim.IsQueueName(one.Topic, one.QueueID) || one.Position < 0 {

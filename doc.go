@@ -39,7 +39,7 @@
 //   - To keep many appends in flight, in their order: [Store.PutAsync].
 //   - To wait until all changes so far are as safe as an append: [Store.Sync].
 //
-// [Store.Append] and [Store.AppendAsync] are short forms of the first two for one message, which allocate nothing.
+// [Store.Append] is the short form of Put for one message, and allocates nothing.
 // Your own data about a message belongs in its Headers, which can have any bytes.
 //
 // [Written] messages, the default, survive a crash of the process. The log is synced every half second, so a power cut
@@ -79,11 +79,11 @@
 //
 // What a callback may do depends on the locks that the store holds while it runs:
 //
-//   - Events.Failed, Options.Clock, Filter.MatchEntry, the methods of an [Observer] and the function admit of
-//     [Replica.SetReplicas] can run with any lock held. They must neither block nor call the store. The same holds for
-//     the handler of Options.Logger, except that it may call [Store.Stats].
-//   - Retention holds its own lock while it waits for Retention.Readers, the function of [Replica.SetCompactor], and
-//     the events Expiring, Expired, UnreadExpiring and UnreadExpired. They may call the store, except for
-//     [Store.Retain] and [Store.FlushArchive], which would wait for that lock.
+//   - Events.Failed, Options.Clock, Filter.MatchEntry and the methods of an [Observer] can run with any lock held. They
+//     must neither block nor call the store. The same holds for the handler of Options.Logger, except that it may call
+//     [Store.Stats].
+//   - Retention holds its own lock while it waits for Retention.Readers and the events Expiring, Expired,
+//     UnreadExpiring and UnreadExpired. They may call the store, except for [Store.Retain] and [Store.FlushArchive],
+//     which would wait for that lock.
 //   - Events.Deleted, Events.Closing and the callbacks of [Store.PutAsync] and [Store.Register] run without a lock.
 package warmlog

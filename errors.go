@@ -9,7 +9,6 @@ import (
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/recovery"
-	"github.com/warmlog/warmlog/internal/store/segments"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -98,18 +97,9 @@ var (
 	ErrBusy = health.ErrBusy
 )
 
-// Errors of replication.
-var (
-	// ErrRole: the operation does not fit the store's role. Only a master accepts messages, and only a slave
-	// accepts the log of another store.
-	ErrRole = errors.New("wrong role")
-
-	// ErrDiscontinuous: the bytes of another store do not continue this log.
-	ErrDiscontinuous = commitlog.ErrDiscontinuous
-
-	// ErrNoBoundary: the log cannot be truncated at a physical offset, because no record or blank ends there.
-	ErrNoBoundary = segments.ErrNoBoundary
-)
+// ErrRole is the error of an operation that does not fit the store's role. Only a master accepts messages, and only a
+// slave accepts the log of another store.
+var ErrRole = errors.New("wrong role")
 
 // explained returns the error of a read for the caller: ErrClosed if the read met Close.
 func (s *Store) explained(err error) error {

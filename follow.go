@@ -17,8 +17,8 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-// Item is a record of [Store.FollowFrom], [Store.FollowMessages] or [Store.FollowLogFrom]. Its view is read-only, and
-// valid until the next iteration: keep it with [message.View.Clone]. An item that comes with an error has no view.
+// Item is a record of [Store.FollowFrom] or [Store.FollowMessages]. Its view is read-only, and valid
+// until the next iteration: keep it with [message.View.Clone]. An item that comes with an error has no view.
 type Item struct {
 	message.View
 	// Next is the offset to resume from, also beside an error. After a deletion or truncation, a saved offset can name
@@ -39,8 +39,11 @@ type Item struct {
 //
 // Any other error ends it, such as that of ctx or [ErrClosed].
 //
-// If the reader cannot continue exactly at a saved position, the first item has the report of [Store.Resume] as its
-// error, and the iteration continues.
+// If the reader cannot continue exactly at a saved position, the first item reports that, and the iteration continues
+// without skipping a message that the queue has. The error is ErrGone if unread messages have expired. It is ErrBeyond
+// if the queue was deleted, and the reader begins with its new messages, or if the log has lost the last message of the
+// position, and the reader repeats some earlier ones. A slave first waits until it has the last record of the position,
+// or a later one.
 func (s *Store) FollowFrom(ctx context.Context, topic string, queue int32, from Position) iter.Seq2[Item, error] {
 	return func(yield func(Item, error) bool) {
 		var b getmessage.Batch
@@ -67,21 +70,20 @@ func (s *Store) FollowFrom(ctx context.Context, topic string, queue int32, from 
 	}
 }
 
-// FollowLogFrom iterates over every record of the log in physical order, and waits for new ones. That includes deleted
-// messages, cancelled timers, open transactions and the store's own records. To get only the messages that consumers
-// get, use [Store.FollowMessages].
+// followLog iterates over every record of the log in physical order, and waits for new ones. That includes deleted
+// messages, cancelled timers, open transactions and the store's own records.
 //
 // from is the zero Position for the oldest record, the position of one of its items, or [PositionAt] the physical
 // offset of a record. The errors are those of [Store.FollowFrom].
-func (s *Store) FollowLogFrom(ctx context.Context, from Position) iter.Seq2[Item, error] {
+func (s *Store) followLog(ctx context.Context, from Position) iter.Seq2[Item, error] {
 	return func(yield func(Item, error) bool) {
 		c := s.newCursor(ctx, "the log", from, yield)
 		c.begin(c.resumeLog())
 		beyond := func() bool {
-			return c.next > s.log.Max() && s.Role() == getmessage.Master && c.next > s.Replica().Ends().Written
+			return c.next > s.log.Max() && s.Role() == getmessage.Master && c.next > s.inner().Ends().Written
 		}
 		for c.active() {
-			err := s.Replica().Await(ctx, func() bool { return s.log.Max() > c.next || c.seen.Outdated() || beyond() })
+			err := s.inner().Await(ctx, func() bool { return s.log.Max() > c.next || c.seen.Outdated() || beyond() })
 			if beyond() {
 				s.dispatch.Synchronize(ctx)
 			}
@@ -97,6 +99,17 @@ func (s *Store) FollowLogFrom(ctx context.Context, from Position) iter.Seq2[Item
 				c.skipExpired()
 			default:
 				c.emitLog()
+			}
+		}
+	}
+}
+
+// FollowLog implements [parts.Reads].
+func (s inner) FollowLog(ctx context.Context, from int64) iter.Seq2[*message.View, error] {
+	return func(yield func(*message.View, error) bool) {
+		for item, err := range s.followLog(ctx, PositionAt(from)) {
+			if !yield(&item.View, err) {
+				return
 			}
 		}
 	}
@@ -259,7 +272,8 @@ func (c *cursor) emitLog() {
 }
 
 // FollowMessages iterates over the messages of all topics in the order of their appends, and waits for new ones. The
-// zero Position is the oldest message. Items and errors are those of [Store.FollowLogFrom].
+// zero Position is the oldest message. Items and errors are those of [Store.FollowFrom], but with physical offsets, as
+// [PositionAt] takes them here.
 //
 // It yields the messages that consumers of the queues get. A delayed message appears when it is delivered, and a
 // transaction when it is committed. It skips deleted, trimmed and expired messages, and the records that the store and
@@ -268,7 +282,7 @@ func (c *cursor) emitLog() {
 func (s *Store) FollowMessages(ctx context.Context, from Position) iter.Seq2[Item, error] {
 	return func(yield func(Item, error) bool) {
 		last := Item{Position: from, Next: from.next}
-		for item, err := range s.FollowLogFrom(ctx, from) {
+		for item, err := range s.followLog(ctx, from) {
 			if err == nil {
 				isForConsumers, failed := s.isForConsumers(ctx, &item.View)
 				if failed != nil {
@@ -294,29 +308,6 @@ func (s *Store) isForConsumers(ctx context.Context, v *message.View) (bool, erro
 	}
 	isRemoved, err := s.view.IsRemoved(ctx, v)
 	return !isRemoved, err
-}
-
-// Resume sets req.Offset to the place of a saved position in the queue of req, for [Store.Pull] or [Store.PullAny]. A
-// slave first waits until it has the last record of the position, or a later one.
-//
-// Two errors are reports. The offset is then set, too, and skips no message that the queue has:
-//
-//   - [ErrGone]: messages expired before they were read.
-//   - [ErrBeyond]: the offset has moved back. Either the queue was deleted, with any unread messages, and the reader
-//     begins with the new ones. Or the log has lost the last message of the position, and the reader repeats some
-//     earlier ones.
-func (s *Store) Resume(ctx context.Context, req *getmessage.Request, from Position) error {
-	if req == nil {
-		return errors.New("resume: the request is nil")
-	}
-	at, err := s.resumeQueue(ctx, req, from)
-	if err != nil {
-		return s.explained(err)
-	}
-	if at.report != nil {
-		return fmt.Errorf("resume %.300s/%d %w", req.Topic, req.QueueID, at.report)
-	}
-	return nil
 }
 
 // resumption is the place at which a saved position continues.
@@ -456,7 +447,7 @@ func (s *Store) awaitPosition(ctx context.Context, p Position) error {
 			return ErrClosed
 		}
 		s.dispatch.Synchronize(ctx)
-		mayArrive := s.Role() == getmessage.Slave || last < s.Replica().Ends().Written
+		mayArrive := s.Role() == getmessage.Slave || last < s.inner().Ends().Written
 		if !mayArrive || s.dispatch.LastTime() > p.stored || last < s.log.Max() {
 			return nil
 		}

@@ -21,10 +21,8 @@ import (
 	"github.com/warmlog/warmlog/internal/store/work"
 )
 
-// SetSegmentSize sets the segment size of an empty slave to that of its master. It fails if the log has
-// segments of another size, or if [Options].SegmentSize differs.
-func (r Replica) SetSegmentSize(n int64) error {
-	s := r.Store
+// SetSegmentSize implements [parts.Follower].
+func (s inner) SetSegmentSize(n int64) error {
 	if n == s.SegmentSize() {
 		return nil
 	}
@@ -42,25 +40,19 @@ func (r Replica) SetSegmentSize(n int64) error {
 	return s.appender.SetSegmentSize(n)
 }
 
-// AppendRaw appends a part of a master's log to a slave's: whole records and blanks that continue the log at
-// a physical offset. An empty log can begin at any segment. AppendRaw returns once the bytes have the store's
-// durability. Readers see them up to [Replica.SetVisibleLimit], and a batch once it is complete.
-//
-// Invalid bytes are refused as a whole, with [ErrDiscontinuous] or [ErrCorrupt] and their physical offset.
-// After [ErrNoSpace] a part may be in the log: see [Stats].Written. Only one goroutine may call AppendRaw at
-// a time.
-func (r Replica) AppendRaw(ctx context.Context, off int64, b []byte) error {
-	s := r.Store
+// AppendRaw implements [parts.Follower].
+func (s inner) AppendRaw(ctx context.Context, off int64, b []byte) error {
 	if ctx.Err() != nil { // see admitContext; a slave waits for no other store
 		ctx = context.WithoutCancel(ctx)
 	}
-	if err := s.appendRaw(off, b); err != nil {
+	if err := s.WriteRaw(off, b); err != nil {
 		return err
 	}
 	return s.commit(ctx, off+int64(len(b)), StoreDefault)
 }
 
-func (s *Store) appendRaw(off int64, b []byte) error {
+// WriteRaw implements [parts.Follower].
+func (s inner) WriteRaw(off int64, b []byte) error {
 	if err := s.tryAppendRaw(off, b); err != nil {
 		return fmt.Errorf("append %d raw bytes: %w", len(b), err)
 	}
@@ -160,16 +152,8 @@ func (s *Store) putRaw(off int64, b []byte) error {
 	return err
 }
 
-// Truncate removes the records of a follower after a physical offset, which belong to an abandoned epoch.
-// Their bytes are moved to quarantine, and their messages disappear from queues and index. Trims and deletions among
-// them are taken back, for which Truncate can read the whole log. Slices that readers hold stay valid. Truncate returns
-// once everything is on disk. If the process dies earlier, the next Open completes the truncation.
-// If the offset lies within a batch, its first records stay in the log, but are hidden.
-//
-// After [ErrRole], [ErrGone], [ErrBeyond], [ErrNoBoundary] and [ErrNoSpace] nothing has changed. Any other
-// error stops appends until the store is reopened.
-func (r Replica) Truncate(ctx context.Context, off int64) error {
-	s := r.Store
+// Truncate implements [parts.Follower].
+func (s inner) Truncate(ctx context.Context, off int64) error {
 	if s.readOnly || s.Role() != getmessage.Slave || off < s.log.Min() || off >= s.log.Max() {
 		return s.truncateAt(ctx, off)
 	}
@@ -299,14 +283,8 @@ func (s *Store) truncate(
 	return nil
 }
 
-// StartOver deletes the whole log of a follower, with queues and index. The next AppendRaw can begin at any
-// segment. This is for a follower whose records the leader no longer has. To keep the records of an abandoned
-// epoch, call [Replica.Truncate] first. Slices that readers hold stay valid.
-//
-// If the process dies during StartOver, the next Open completes it. Any error but [ErrRole] stops appends
-// until the store is reopened.
-func (r Replica) StartOver(ctx context.Context) error {
-	s := r.Store
+// StartOver implements [parts.Follower].
+func (s inner) StartOver(ctx context.Context) error {
 	x, err := s.holdFollower()
 	if err != nil {
 		return fmt.Errorf("start over: %w", err)
@@ -350,40 +328,31 @@ func (s *Store) startOver(ctx context.Context, x checkpoint.Exclusive) error {
 	return x.Save(ctx)
 }
 
-// QueueStart is the offset of a queue's first message at or above a physical offset. That message may not exist yet.
-type QueueStart = consumequeue.Start
-
-// Numbering returns the offsets that the queues have at a physical offset, for [Replica.AdoptNumbering] in a store
-// that lacks the log below it. Queues that begin with 0, or that are deleted later in the log, are omitted. It fails
-// with [ErrGone] below the log, and with [ErrBeyond] above the high watermark.
-func (r Replica) Numbering(ctx context.Context, at int64) (list []QueueStart, err error) {
-	err = r.whileOpen(func() error {
-		r.dispatch.CatchUp()
-		if to := max(r.dispatch.Offset(), r.log.Min()); at > to {
+// Numbering implements [parts.Reads].
+func (s inner) Numbering(ctx context.Context, at int64) (list []consumequeue.Start, err error) {
+	err = s.whileOpen(func() error {
+		s.dispatch.CatchUp()
+		if to := max(s.dispatch.Offset(), s.log.Min()); at > to {
 			return fmt.Errorf("%w: the log is dispatched up to %d", ErrBeyond, to)
 		}
-		list, err = r.dispatch.Numbering(ctx, at)
+		list, err = s.dispatch.Numbering(ctx, at)
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("numbering at %d: %w", at, r.explained(err))
+		return nil, fmt.Errorf("numbering at %d: %w", at, s.explained(err))
 	}
 	return list, nil
 }
 
-// AdoptNumbering gives a follower the result of [Replica.Numbering] at a physical offset. Without it, a queue whose
-// messages had expired before the follower copied the log would begin at 0 again. Queues with messages in this log do
-// not change. A log without segments begins at the offset, which must be the beginning of a segment.
-//
-// Everything is on disk when AdoptNumbering returns. After an error or a crash, call it again.
-func (r Replica) AdoptNumbering(ctx context.Context, at int64, list []QueueStart) error {
-	if err := r.adoptNumbering(ctx, at, list); err != nil {
+// AdoptNumbering implements [parts.Follower].
+func (s inner) AdoptNumbering(ctx context.Context, at int64, list []consumequeue.Start) error {
+	if err := s.adoptNumbering(ctx, at, list); err != nil {
 		return fmt.Errorf("adopt the numbering at %d: %w", at, err)
 	}
 	return nil
 }
 
-func (s *Store) adoptNumbering(ctx context.Context, at int64, list []QueueStart) error {
+func (s *Store) adoptNumbering(ctx context.Context, at int64, list []consumequeue.Start) error {
 	for _, one := range list {
 		if !dispatch.ValidStart(one) {
 			return fmt.Errorf("%w: offset %d of %.300q/%d", ErrInvalid, one.Offset, one.Topic, one.QueueID)
@@ -433,6 +402,5 @@ func (s *Store) beginLog(at int64, create func() error) error {
 	return segments.WithEvidence(s.log, s.paths, s.reserve, layout.Expiry{Below: at, RecordsEnd: at}, create)
 }
 
-// IsNumbered reports whether the store certainly needs no [Replica.AdoptNumbering]: since the last [Replica.StartOver]
-// its log has begun at 0, or it has adopted a numbering.
-func (r Replica) IsNumbered() bool { return r.log.Min() == 0 || layout.IsNumbered(r.paths) }
+// IsNumbered implements [parts.Follower].
+func (s inner) IsNumbered() bool { return s.log.Min() == 0 || layout.IsNumbered(s.paths) }

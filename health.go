@@ -279,7 +279,7 @@ type OnDisk struct {
 // Stats returns the current figures. A read-only store first looks for new records of the writer.
 func (s *Store) Stats() Stats {
 	if s.readOnly {
-		_ = s.dispatch.Refresh(context.Background()) // Replica.Ends reports the error
+		_ = s.dispatch.Refresh(context.Background()) // inner.Ends reports the error
 	}
 	window := s.reviewWindow() // first, because it updates a condition
 	st := Stats{Conditions: s.conditions(), Segments: len(s.log.Segments()), OpenFiles: s.cache.Open(), UnlinkedBytes: s.log.Unlinked()}

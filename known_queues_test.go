@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/offline"
 )
@@ -101,14 +102,14 @@ func TestOrdinaryStoresKnowAllQueues(t *testing.T) {
 		"slave that began late": func(t *testing.T) *warmlog.Store {
 			master, _ := withOldQueue(t)
 			slave := openEnd(t, layout.Store(t.TempDir()), getmessage.Slave)
-			list, err := master.Replica().Numbering(t.Context(), knownSegment)
+			list, err := parts.Of(master).Numbering(t.Context(), knownSegment)
 			storetest.Must(t, err)
-			storetest.Must(t, slave.Replica().AdoptNumbering(t.Context(), knownSegment, list))
+			storetest.Must(t, parts.Of(slave).AdoptNumbering(t.Context(), knownSegment, list))
 			segment := make([]byte, knownSegment)
 			for off := int64(knownSegment); off < 4*knownSegment; off += knownSegment {
-				n, err := master.Replica().ReadRaw(off, segment)
+				n, err := parts.Of(master).ReadRaw(off, segment)
 				storetest.Must(t, err)
-				storetest.Must(t, slave.Replica().AppendRaw(t.Context(), off, segment[:n]))
+				storetest.Must(t, parts.Of(slave).AppendRaw(t.Context(), off, segment[:n]))
 			}
 			return slave
 		},
@@ -155,7 +156,7 @@ func TestLostQueueStaysUnknownUntilTheLogIsRead(t *testing.T) {
 			for range 64 {
 				readers.Go(func() { warmlog.AllQueuesKnown(s) }) // for the race detector
 			}
-			storetest.Must(t, s.Replica().StartOver(t.Context()))
+			storetest.Must(t, parts.Of(s).StartOver(t.Context()))
 			readers.Wait()
 			return s
 		},

@@ -27,7 +27,7 @@ func (s *Store) startLoops() {
 	} else {
 		s.done.Go(func() { s.dispatch.DispatchLoop(ctx) })
 		s.done.Go(func() { s.indexer.WriteLoop(ctx) })
-		s.done.Go(func() { s.acks.run(ctx, s) })
+		s.done.Go(func() { s.acks.Run(ctx) })
 		s.done.Go(func() { s.repairer.Run(ctx) })
 		s.done.Go(func() { s.deletions.run(ctx) })
 		s.done.Go(func() { s.checkpoints.SyncLoop(ctx) })
@@ -183,7 +183,7 @@ func (s *Store) CloseContext(ctx context.Context) error {
 		return ErrClosed
 	}
 	s.closingStep("waiters and background work")
-	if s.acks.inCallback() {
+	if s.acks.InCallback() {
 		go func() {
 			if err := s.close(); err != nil {
 				s.options.Logger.Error("cannot close the store", "error", err)
@@ -204,8 +204,8 @@ func (s *Store) CloseContext(ctx context.Context) error {
 	}
 }
 
-// stopAppends is [parts.Parts.StopAppends].
-func (s *Store) stopAppends(ctx context.Context) (end int64, _ error) {
+// StopAppends implements [parts.Appends].
+func (s inner) StopAppends(ctx context.Context) (end int64, _ error) {
 	_ = s.work.SaveAll(ctx) // for renewals, which may not use the headroom; SaveProgress warns of a full disk
 	s.stopping.Store(true)
 	written := make(chan error, 1)
@@ -265,7 +265,7 @@ func (s *Store) stopWriting() error {
 	s.closingStep("appends under way")
 	s.awaitChanges()
 	s.closingStep("sync of the log, %d bytes", s.appender.End()-s.appender.Durable())
-	s.acks.drain(s)
+	s.acks.Drain()
 	err := s.appender.Commit(context.Background(), s.appender.End())
 	if err == nil {
 		err = s.appender.Failed() // a sync can have failed although all earlier appends are durable

@@ -151,21 +151,7 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 		s.closeFiles()
 		return nil, err
 	}
-	fetcher := history.NewFetcher(s.view)
-	s.fetched.SetSource(fetcher)
-	s.access = parts.NewAccess(parts.Parts{
-		Paths: s.paths, Appender: s.appender, Health: s.health, Retention: s.retention, Work: s.work,
-		Repair: s.openRepairer(), Reserve: s.reserve, Threshold: s.threshold, Flushed: s.options.Durability == Flushed,
-		ReplicasRefusal: s.replicasRefusal, ReplaceTombstones: s.replaceTombstones,
-		Reader: s.reader, Queues: s.view, States: s.states, Lead: s.lead, Log: s.log,
-		FormerEnd: s.recovered.FormerEnd, SyncHadFailed: s.recovered.State.SyncFailed,
-		Disk: mapfile.DiskOf(s.cache), Files: s.cache, WriteRaw: s.appendRaw, Losses: s.findLosses,
-		FindDuplicate: s.findDuplicate, AwaitHeld: s.awaitHeld, StopAppends: s.stopAppends, TrimToCount: s.trimToCount,
-		Fetched: s.fetched, Supply: s.supply, Prefetch: s.prefetch, History: &s.history, Fetcher: fetcher,
-		Archive: s.archiver, IsNode: s.groups != nil, LocalBounds: s.localBounds, LocalMessages: s.localMessages,
-		KnowsDispatched: !s.readOnly || s.recovered.Plan.TrustState, InCallback: s.acks.inCallback,
-		IsPausedByUser: s.isPausedByUser, BacklogCache: s.backlog,
-	})
+	s.offerParts()
 	if !s.readOnly { // the conditions must be right from the first question on
 		_, _ = s.health.Measure(s.retention.DiskLimits) // MeasureLoop reports an error
 		s.probeSpace(ctx)
@@ -283,7 +269,7 @@ func (s *Store) openView() {
 	}
 	s.states = statelog.New(statelog.Options{
 		Records: &s.single, Dispatcher: s.dispatch, Logger: s.options.Logger, ReadOnly: s.readOnly,
-		Flush: s.Replica().Flush, Paths: s.paths,
+		Flush: s.inner().Flush, Paths: s.paths,
 	})
 	s.trims = trim.NewTable(trim.Options{
 		Paths: s.paths, Log: s.log, States: s.states, Dispatcher: s.dispatch, WhileOpen: s.whileOpen,
@@ -371,7 +357,7 @@ func (s *Store) openAppender() error {
 		return err
 	}
 	s.inheritReserve()
-	s.acks.wake = make(chan struct{}, 1)
+	s.acks.Start(s.appender)
 	s.health.Start(s.appender)
 	s.dispatch.Start(s.appender)
 	s.checkpoints.Start(s.appender)

@@ -18,8 +18,8 @@ import (
 // oldest message. Positions can be compared, and encoded as text or JSON in about 80 bytes.
 //
 // An offset alone can name another message after a deletion, a truncation, a power cut or a fail-over. A Position also
-// identifies the last record that the reader has had, and a few earlier ones. [Store.FollowFrom], [Store.FollowLogFrom]
-// and [Store.Resume] continue after the newest of these that the log still has, on any node. So a reader skips no
+// identifies the last record that the reader has had, and a few earlier ones. [Store.FollowFrom] and
+// [Store.FollowMessages] continue after the newest of these that the log still has, on any node. So a reader skips no
 // message, and gets a report if it loses or repeats some.
 //
 // A bare offset in text or JSON is decoded as a Position, which is safe from its next record on.

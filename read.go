@@ -34,8 +34,8 @@ func (s *Store) Messages(ctx context.Context, topic string, id int32, from int64
 	return s.messages(ctx, topic, id, from, s.history.Archived)
 }
 
-// localMessages is [parts.Parts.LocalMessages].
-func (s *Store) localMessages(ctx context.Context, topic string, id int32, from int64) iter.Seq2[*message.View, error] {
+// LocalMessages implements [parts.Reads].
+func (s inner) LocalMessages(ctx context.Context, topic string, id int32, from int64) iter.Seq2[*message.View, error] {
 	return s.messages(ctx, topic, id, from, nil)
 }
 

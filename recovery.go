@@ -50,8 +50,8 @@ func (s *Store) Recovery() Recovery {
 	return r
 }
 
-// findLosses returns the parts of the log that are missing although retention has not deleted them.
-func (s *Store) findLosses(ctx context.Context) ([]*message.CorruptionError, error) {
+// Losses implements [parts.Reads].
+func (s inner) Losses(ctx context.Context) ([]*message.CorruptionError, error) {
 	return recovery.FindLosses(ctx, s.recoveryParts(), s.recovered)
 }
 
@@ -185,7 +185,7 @@ func (s *Store) openRepairer() *repair.Repairer {
 	s.repairer = repair.New(repair.Options{
 		Files: s.files, Appender: s.appender, Dispatcher: s.dispatch, Checkpoints: s.checkpoints, State: s.state,
 		Corrupt: &s.corrupt, Health: s.health, Logger: s.options.Logger,
-		WhileOpen: s.whileOpen, Alone: s.whileAlone, AppendRaw: s.Replica().AppendRaw,
+		WhileOpen: s.whileOpen, Alone: s.whileAlone, AppendRaw: s.inner().AppendRaw,
 		IsIndexed: s.isIndexed, Overwritten: s.forgetBytes, Found: s.reader.Distrust, Repaired: s.renewDerived,
 		SourcesOf: s.view.Sources().Having,
 	})

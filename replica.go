@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/store/acks"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -18,19 +19,24 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-// Replica is a store with the methods that package replication uses: access to the raw log, its ends and
-// truncation.
-type Replica struct{ *Store }
+// Replica is a store as a member of a replication group.
+type Replica struct{ store *Store }
 
-// Replica returns the replication interface of the store.
+// Replica returns the store as a member of a replication group.
 func (s *Store) Replica() Replica { return Replica{s} }
+
+// Term returns a positive number that grows with each change of the role. A master's log is not truncated within a
+// term, so a program that caches what it has appended drops that cache when the term changes.
+func (r Replica) Term() int64 { return r.store.term() }
+
+func (s *Store) term() int64 { return s.roleChanges.Load() + 1 }
 
 // Role returns the current role.
 func (s *Store) Role() getmessage.Role { return s.reader.Role() }
 
 // SetRole changes the role. It first waits until all appended messages are on disk. A slave that becomes a
-// master removes a batch of which it has only a part. It shows the rest of its log, whatever
-// [Replica.SetVisibleLimit] was, and continues the numbering of its queues.
+// master removes a batch of which it has only a part. It shows the rest of its log, whatever its high watermark
+// was, and continues the numbering of its queues.
 func (s *Store) SetRole(ctx context.Context, role getmessage.Role) error {
 	if role != getmessage.Master && role != getmessage.Slave {
 		return fmt.Errorf("invalid role %d", role)
@@ -38,8 +44,8 @@ func (s *Store) SetRole(ctx context.Context, role getmessage.Role) error {
 	return s.setRole(ctx, role, math.MaxInt64)
 }
 
-// lead is [parts.Parts.Lead].
-func (s *Store) lead(ctx context.Context, limit int64) error {
+// Lead implements [parts.Appends].
+func (s inner) Lead(ctx context.Context, limit int64) error {
 	return s.setRole(ctx, getmessage.Master, limit)
 }
 
@@ -94,13 +100,8 @@ func (s *Store) promote(ctx context.Context, limit int64) error {
 	return s.dispatch.Promote(ctx)
 }
 
-// ReadRaw reads up to len(b) bytes of one segment, including records above the high watermark. The bytes may
-// end within a record. It returns 0 at the end of the log: see [Replica.Await]. It fails with [ErrGone] below
-// the log, and with [ErrBeyond] above it.
-//
-// Pages that it reads from disk do not stay in the page cache. Blocks of 256 KiB or more are fastest.
-func (r Replica) ReadRaw(off int64, b []byte) (n int, err error) {
-	s := r.Store
+// ReadRaw implements [parts.Reads].
+func (s inner) ReadRaw(off int64, b []byte) (n int, err error) {
 	if err := s.reach(off); err != nil {
 		return 0, err
 	}
@@ -112,22 +113,17 @@ func (r Replica) ReadRaw(off int64, b []byte) (n int, err error) {
 	return n, s.explained(err)
 }
 
-// Flush waits until the log is on disk up to a physical offset, or up to its end.
-func (r Replica) Flush(ctx context.Context, to int64) error {
-	s := r.Store
+// Flush implements [parts.Appends].
+func (s inner) Flush(ctx context.Context, to int64) error {
 	if s.readOnly {
 		return ErrReadOnly
 	}
 	return s.commit(ctx, to, Flushed)
 }
 
-// SetVisibleLimit sets the high watermark: readers see the batches that end at or below this physical offset, also
-// in read-only stores. Records that were visible stay so. The default, math.MaxInt64, is no limit.
-//
-// A follower keeps its watermark when it is reopened, until it gets another one or becomes the master. After
-// a power cut it can be that of the last checkpoint.
-func (r Replica) SetVisibleLimit(off int64) error {
-	return r.whileEntered(func() error { return r.setVisibleLimit(off) })
+// SetVisibleLimit implements [parts.Follower].
+func (s inner) SetVisibleLimit(off int64) error {
+	return s.whileEntered(func() error { return s.setVisibleLimit(off) })
 }
 
 func (s *Store) setVisibleLimit(off int64) error {
@@ -137,13 +133,12 @@ func (s *Store) setVisibleLimit(off int64) error {
 	return err
 }
 
-// IgnoreWatermark makes a read-only store show the records above the high watermark of its writer, too, for tools that
-// examine a log. Those records can still be truncated or lost. It does nothing in a writable store.
-func (r Replica) IgnoreWatermark(ctx context.Context) error {
-	if !r.readOnly {
+// IgnoreWatermark implements [parts.Reads].
+func (s inner) IgnoreWatermark(ctx context.Context) error {
+	if !s.readOnly {
 		return nil
 	}
-	return r.dispatch.IgnoreWatermark(ctx)
+	return s.dispatch.IgnoreWatermark(ctx)
 }
 
 // initialWatermark returns the high watermark with which the log is opened.
@@ -159,7 +154,7 @@ func (s *Store) initialWatermark() int64 {
 type replicas struct {
 	admit func() error
 	held  func(ctx context.Context, end int64) (int, error)
-	// areNeeded reports whether held would wait for the next record. It is nil for the callbacks of a user.
+	// areNeeded reports whether held would wait for the next record. It may be nil.
 	areNeeded func() bool
 	stall     atomic.Pointer[stall]
 	// pastFullSlave is the end of the last write that was admitted despite a full slave: see retryWithInput.
@@ -169,35 +164,39 @@ type replicas struct {
 // waits reports whether appends wait for other stores. r may be nil.
 func (r *replicas) waits() bool { return r != nil && r.held != nil }
 
-// SetReplicas makes appends depend on other stores with the same log. admit is called before anything is
-// written, and can refuse the append. held waits until enough stores have the log up to a physical offset,
-// and returns their number. If it fails, Append returns the error and the place of the message. Append calls
-// held after the local sync, AppendAsync in parallel with it and again after it. A nil held waits for no store,
-// a nil admit ends the dependence. Both are called concurrently.
-func (r Replica) SetReplicas(admit func() error, held func(ctx context.Context, end int64) (int, error)) {
+// awaited returns the replicas for an asynchronous append, or nil if it waits for none. r may be nil.
+func (r *replicas) awaited() acks.Replicas {
+	if !r.waits() {
+		return nil
+	}
+	return r
+}
+
+// Held implements [acks.Replicas].
+func (r *replicas) Held(ctx context.Context, end int64) (int, error) { return r.held(ctx, end) }
+
+// SetReplicas implements [parts.Appends].
+func (s inner) SetReplicas(admit func() error, held func(context.Context, int64) (int, error), areNeeded func() bool) {
 	if admit == nil {
-		r.replicas.Store(nil)
+		s.replicas.Store(nil)
 		return
 	}
-	r.replicas.Store(&replicas{admit: admit, held: held})
+	s.replicas.Store(&replicas{admit: admit, held: held, areNeeded: areNeeded})
 }
 
-// Writable returns why the store cannot append messages now, or nil: it has failed, its disk is full, the
-// rest of the disk is set aside for accepted work, the log cannot create its next segment, or checkpoints are blocked.
-func (r Replica) Writable() error {
-	if r.readOnly {
+// Writable implements [parts.Appends].
+func (s inner) Writable() error {
+	if s.readOnly {
 		return ErrReadOnly
 	}
-	if r.health.LacksSpace() || r.health.IsSet(health.NoSpace, string(r.paths)) { // the second is that of the ledger
+	if s.health.LacksSpace() || s.health.IsSet(health.NoSpace, string(s.paths)) { // the second is that of the ledger
 		return ErrNoSpace
 	}
-	return cmp.Or(r.health.CheckWritable(), r.health.LogBlocked())
+	return cmp.Or(s.health.CheckWritable(), s.health.LogBlocked())
 }
 
-// Ends returns the offsets of the log. It is cheaper than [Store.Stats]. A read-only store first looks for
-// new records of the writer.
-func (r Replica) Ends() commitlog.Ends {
-	s := r.Store
+// Ends implements [parts.Reads].
+func (s inner) Ends() commitlog.Ends {
 	var followed error
 	if s.readOnly {
 		followed = s.dispatch.Refresh(context.Background())
@@ -219,25 +218,21 @@ func (r Replica) Ends() commitlog.Ends {
 	return e
 }
 
-// QueueOffset returns the offset that a queue has at a physical offset: that of its first message there or above, or its
-// end. It fails with [ErrBeyond] if the log is not dispatched up to there, and with [ErrUnknownQueue] like
-// [Store.QueueBounds].
-func (r Replica) QueueOffset(ctx context.Context, topic string, id int32, physical int64) (int64, error) {
-	q, err := r.queue(ctx, topic, id)
-	if to := r.dispatch.Offset(); physical > to && (err == nil || errors.Is(err, ErrUnknownQueue)) {
+// QueueOffset implements [parts.Reads].
+func (s inner) QueueOffset(ctx context.Context, topic string, id int32, physical int64) (int64, error) {
+	q, err := s.queue(ctx, topic, id)
+	if to := s.dispatch.Offset(); physical > to && (err == nil || errors.Is(err, ErrUnknownQueue)) {
 		return 0, fmt.Errorf("%w: the log is dispatched up to %d", ErrBeyond, to)
 	}
 	if err != nil {
 		return 0, err
 	}
 	off, err := q.NumberAt(physical)
-	return off, r.explained(err)
+	return off, s.explained(err)
 }
 
-// Await waits until ready returns true. It calls ready at once, and after each change of [Replica.Ends]. It
-// fails if ctx ends or the store is closed.
-func (r Replica) Await(ctx context.Context, ready func() bool) error {
-	s := r.Store
+// Await implements [parts.Reads].
+func (s inner) Await(ctx context.Context, ready func() bool) error {
 	if s.readOnly {
 		return s.awaitWriter(ctx, ready)
 	}
@@ -271,74 +266,37 @@ func (s *Store) awaitWriter(ctx context.Context, ready func() bool) error {
 	}
 }
 
-// Term returns a positive number that grows with each change of the role. A master's log is not truncated within a term.
-func (r Replica) Term() int64 { return r.roleChanges.Load() + 1 }
-
-// Priority selects the limits that [Replica.Submit] ignores.
-type Priority uint8
-
-const (
-	// Ordinary appends are subject to all limits.
-	Ordinary = Priority(work.New)
-	// Urgent appends ignore Retention.RefuseAbove, and in JournalTopic also Options.MaxBody.
-	Urgent = Priority(work.Urgent)
-	// Compacting appends are like Urgent ones, and may use the space of [Replica.SetHeadroom].
-	Compacting = Priority(work.Releasing)
-)
-
-// origin returns the row of package work that a priority names. An unknown priority counts as Urgent.
-func (p Priority) origin() work.Origin {
-	if p > Compacting {
-		return work.Urgent
-	}
-	return work.Origin(p)
-}
-
-// Submit is [Store.Put] in two steps, for a caller that orders its appends with a lock. After an error other
-// than [ErrFailed] nothing was written. wait waits for durability and replicas. Both fail with [ErrRole] in another
-// term.
-func (r Replica) Submit(ctx context.Context, term int64, p Priority, ms ...*message.Message) (at []Appended, wait func(context.Context) error, err error) {
-	at, waitAs, err := r.submitAs(ctx, work.Class{}, term, p, ms...)
-	if err != nil {
-		return nil, nil, err
-	}
-	return at, func(ctx context.Context) error { return waitAs(ctx, work.Class{}) }, nil
-}
-
-// submitAs is [privateStore.Submit] with a priority, which applies only if the class has the origin work.New.
-func (r Replica) submitAs(
-	ctx context.Context, class work.Class, term int64, p Priority, ms ...*message.Message,
-) (at []Appended, wait func(context.Context, work.Class) error, err error) {
+// Submit implements [parts.Appends].
+func (s inner) Submit(
+	ctx context.Context, class work.Class, term int64, ms ...*message.Message,
+) (at []parts.Appended, wait func(context.Context, work.Class) error, err error) {
 	if len(ms) == 0 {
 		return nil, nil, fmt.Errorf("%w: no messages", ErrInvalid)
 	}
-	if class.Origin == work.New {
-		class.Origin = p.origin()
-	}
-	at, written, err := r.submitInTerm(ctx, admission{class: class}, term, ms)
+	at, written, err := s.submitInTerm(ctx, admission{class: class}, term, ms)
 	if err != nil {
 		return nil, nil, err
 	}
 	return at, func(ctx context.Context, waiter work.Class) error {
-		if err := r.checkTerm(term); err != nil { // the replicas of an earlier term would only report their end
+		if err := s.checkTerm(term); err != nil { // the replicas of an earlier term would only report their end
 			return err
 		}
-		return cmp.Or(r.awaitSubmitted(ctx, waiter, written), r.checkTerm(term))
+		return cmp.Or(s.awaitSubmitted(ctx, waiter, written), s.checkTerm(term))
 	}, nil
 }
 
 // checkTerm returns ErrRole unless a term lasts.
 func (s *Store) checkTerm(term int64) error {
-	if s.Replica().Term() != term {
+	if s.term() != term {
 		return fmt.Errorf("%w: the role has changed", ErrRole)
 	}
 	return nil
 }
 
-// submitInTerm is the first step of [Replica.Submit].
+// submitInTerm is the first step of Submit.
 func (s *Store) submitInTerm(
 	ctx context.Context, a admission, term int64, ms []*message.Message,
-) (at []Appended, _ submitted, err error) {
+) (at []parts.Appended, _ submitted, err error) {
 	b := batches.Get().(*appendBatch)
 	defer b.giveBack()
 	b.admission = a
@@ -349,7 +307,7 @@ func (s *Store) submitInTerm(
 		}
 		err := s.write(ctx, b, ms...)
 		if err == nil && s.flushes(StoreDefault) { // the caller need not wait
-			s.acks.add(s, ack{end: b.end, flush: true, done: func(Appended, error) {}})
+			s.acks.Add(acks.Ack{End: b.end, Flush: true, Done: func(parts.Appended, error) {}})
 		}
 		return err
 	})
@@ -357,7 +315,7 @@ func (s *Store) submitInTerm(
 		return nil, submitted{}, err
 	}
 	for i := range ms {
-		at = append(at, b.result(i))
+		at = append(at, parts.Appended(b.result(i)))
 	}
 	return at, submitted{b.end, b.replicas, a.class.ReplicasOptional}, nil
 }
@@ -365,7 +323,7 @@ func (s *Store) submitInTerm(
 // maxOptionalWait limits the wait for optional replicas. RocketMQ's clients give up on an acknowledgement after 3 s.
 const maxOptionalWait = time.Second
 
-// submitted is an append of [Replica.Submit], as far as its wait needs it.
+// submitted is an append of Submit, as far as its wait needs it.
 type submitted struct {
 	end      int64 // physical offset after the last record
 	replicas *replicas
@@ -393,7 +351,7 @@ func (s *Store) awaitSubmitted(ctx context.Context, waiter work.Class, a submitt
 
 // awaitOptional waits for replicas that keep up. It fails only if ctx ends, or if the store must not go on as a master.
 func (s *Store) awaitOptional(ctx context.Context, r *replicas, end int64) error {
-	term, visible := s.Replica().Term(), s.log.Max()
+	term, visible := s.term(), s.log.Max()
 	if visible >= end {
 		return nil
 	}
@@ -423,8 +381,8 @@ type stall struct{ term, end int64 }
 // lasts reports whether the high watermark is still below the stall, which may be nil.
 func (p *stall) lasts(term, visible int64) bool { return p != nil && p.term == term && visible < p.end }
 
-// replicasRefusal returns why the replicas admit no append now, or nil.
-func (s *Store) replicasRefusal() error {
+// ReplicasRefusal implements [parts.Appends].
+func (s inner) ReplicasRefusal() error {
 	if s.stopping.Load() {
 		return ErrClosed
 	}

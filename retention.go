@@ -215,8 +215,8 @@ func (s *Store) ResumeRetention() {
 	}
 }
 
-// isPausedByUser is [parts.Parts.IsPausedByUser].
-func (s *Store) isPausedByUser() bool {
+// IsPausedByUser implements [parts.Appends].
+func (s inner) IsPausedByUser() bool {
 	return s.options.PauseRetention && !parts.SetupOf(&s.options).PausesForStart && !s.isResumed.Load()
 }
 
@@ -396,26 +396,16 @@ func (h retentionHost) JournalKeepPoint(ctx context.Context, logEnd int64) (keep
 // scheduler is open.
 const JournalTopic = "rmq_sys_WARMLOG_JOURNAL"
 
-// SetHeadroom keeps disk space for [Compacting] appends, up to about a segment. Without it, the keep point of
-// [JournalTopic] could not rise on a full disk, and retention could never free that disk.
-func (r Replica) SetHeadroom(bytes int64) {
-	if !r.readOnly {
-		r.appender.Headroom.Store(min(max(bytes, 0), r.SegmentSize()))
-	}
-}
-
-// SetCompactor sets the function that raises the keep point of [JournalTopic], or removes it with nil. A master's
-// retention calls it with the end of a segment that it would delete, and with 0 in each run. forced is set if the
-// segment has not reached its age. The section Callbacks of the package comment says what the function may call.
-func (r Replica) SetCompactor(f func(ctx context.Context, below int64, forced bool) error) error {
+// SetCompactor implements [parts.Appends].
+func (s inner) SetCompactor(f func(ctx context.Context, below int64, forced bool) error) error {
 	switch {
-	case r.readOnly:
+	case s.readOnly:
 		return ErrReadOnly
 	case f == nil:
-		r.retention.RemoveCompactor()
-	case r.closed.Load():
+		s.retention.RemoveCompactor()
+	case s.closed.Load():
 		return ErrClosed
-	case !r.retention.SetCompactor(f):
+	case !s.retention.SetCompactor(f):
 		return errors.New("the store already has a scheduler")
 	}
 	return nil

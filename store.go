@@ -17,6 +17,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/internal/files/topicwatch"
+	"github.com/warmlog/warmlog/internal/store/acks"
 	"github.com/warmlog/warmlog/internal/store/age"
 	"github.com/warmlog/warmlog/internal/store/archiver"
 	"github.com/warmlog/warmlog/internal/store/backlogcache"
@@ -41,8 +42,8 @@ import (
 	"github.com/warmlog/warmlog/pagecache"
 )
 
-// A Store appends, pulls, reads and searches itself, in files that are named after these paths: open*.go, append*.go
-// and put*.go, get.go and pull.go, follow*.go, read*.go, search*.go, replica*.go and so on. Its other state belongs to
+// A Store appends, pulls, reads and searches itself, in files that are named after these subjects. An append leads from
+// append.go to write.go, which asks admission.go, deduplication.go and commit.go. The other state of a store belongs to
 // packages in internal/store. These are the main ones, and none of them imports one that comes later in the list:
 //
 //	health      the conditions, the failure of the store, and the measurement of disks
@@ -64,18 +65,19 @@ import (
 //	repair      the replacement of corrupt records by the bytes of a replica
 //	archiver    uploads and expiry at a master, and the archive as a source
 //	dedup       the unique keys of the newest records
+//	acks        the asynchronous appends in flight
+//	supply      the answers to a master that fetches records
 //	backlogcache  the unread records of lagging groups, sorted by queue
 
 // Store is an open store. Its methods may be called concurrently. The overview of the package names the call for each
 // common task. These are all methods, by purpose:
 //
-//   - Appending: [Store.Put] and [Store.PutAsync], with their short forms [Store.Append] and [Store.AppendAsync].
+//   - Appending: [Store.Put], its short form [Store.Append], and [Store.PutAsync].
 //   - Iterating: [Store.Messages], [Store.FollowFrom], [Store.FollowMessages].
-//   - Batches: [Store.Get], [Store.Pull], [Store.PullAny]. [Store.Resume] begins them at a saved position, and
-//     [Store.Register] waits without a goroutine.
+//   - Batches: [Store.Get], [Store.Pull], [Store.PullAny]. [Store.Register] waits without a goroutine.
 //   - Queues: [Store.Queues], [Store.QueueBounds], [Store.QueueEnd].
 //   - Searching: [Store.FindByKey], [Store.OffsetByTime], [Store.Locate].
-//   - The raw log, for tools: [Store.Records], [Store.FollowLogFrom], [Store.Record], [Store.RecordAt], [Store.Bounds].
+//   - The raw log, for tools: [Store.Records], [Store.Record], [Store.RecordAt], [Store.Bounds].
 //   - Deleting: [Store.Trim], [Store.DeleteTopic], [Store.DeleteQueue], [Store.Deletions], [Store.Retention],
 //     [Store.SetRetention], [Store.Retain], [Store.ResumeRetention].
 //   - Replication: [Store.Role], [Store.SetRole], [Store.Replica].
@@ -134,8 +136,6 @@ type Store struct {
 	deletions    deletionState
 
 	access
-	//lint:ignore U1000 package private uses it
-	storeAccess
 
 	replicas    atomic.Pointer[replicas] // nil: appends do not wait for other stores
 	inherited   atomic.Int64             // the end of the log when the store last became a master
@@ -151,11 +151,8 @@ type Store struct {
 
 	// Appends write to the end of gate and to acks. They come last, apart from the fields that pulls read.
 	gate
-	acks acks
+	acks acks.Queue
 }
-
-// access implements parts.Store.
-type access = parts.Access
 
 // Bounds returns the physical offsets of the oldest byte of the log and of its end. A read-only store first looks for
 // new records of the writer.
@@ -198,7 +195,7 @@ func (s *Store) Segments() []SegmentInfo {
 // The first message can be in the [Archive]. While the bucket does not answer, that offset can be too low. The
 // bounds do not include the messages that only a slave has.
 func (s *Store) QueueBounds(ctx context.Context, topic string, id int32) (min, max int64, err error) {
-	if min, max, err = s.localBounds(ctx, topic, id); err != nil || min == 0 {
+	if min, max, err = s.inner().LocalBounds(ctx, topic, id); err != nil || min == 0 {
 		return min, max, err
 	}
 	if q, ok := s.view.Find(topic, id); ok && q.HasArchived(ctx) {
@@ -210,8 +207,8 @@ func (s *Store) QueueBounds(ctx context.Context, topic string, id int32) (min, m
 	return min, max, nil
 }
 
-// localBounds is [parts.Parts.LocalBounds].
-func (s *Store) localBounds(ctx context.Context, topic string, id int32) (min, max int64, err error) {
+// LocalBounds implements [parts.Reads].
+func (s inner) LocalBounds(ctx context.Context, topic string, id int32) (min, max int64, err error) {
 	q, err := s.queue(ctx, topic, id)
 	if err != nil {
 		return 0, 0, err
@@ -292,7 +289,7 @@ func (s *Store) Dispatch(ctx context.Context) error {
 //     a truncation. Retention also takes Writer.flushing alone.
 //  6. The locks of the packages dispatch, indexer, commitlog, consumequeue and tombstone, as their comments describe.
 //     An append with a unique key holds dedup.Window.mu around those of commitlog.
-//  7. One of: dispatch.Dispatcher.listMu, acks.mu, Store.backgroundMu, and the locks of package health, the timeline,
+//  7. One of: dispatch.Dispatcher.listMu, acks.Queue.mu, Store.backgroundMu, and the locks of package health, the timeline,
 //     the log, the waiters, the disk scheduler and the state file.
 //
 // The packages statelog and archiver describe their own locks. A pull takes none of the above if its queue has messages
@@ -307,7 +304,7 @@ const cacheLine = 128
 type gate struct {
 	readOnly bool
 	closed   atomic.Bool
-	stopping atomic.Bool // appends are refused before Close: see Store.stopAppends
+	stopping atomic.Bool // appends are refused before Close: see inner.StopAppends
 
 	// slow is held for reading by each change that waits for the disk, such as a checkpoint. A call that needs the
 	// store alone locks it before using: a writer that waits for a lock blocks its new readers, and appends would

@@ -37,7 +37,7 @@ import (
 // the records before them.
 //
 // The bytes of trimmed messages stay in the log until their segment is deleted. Until then [Store.Records],
-// [Store.Record] and [Store.FollowLogFrom] return them, and so does a RocketMQ broker that opens the store.
+// [Store.Record] returns them, and so does a RocketMQ broker that opens the store.
 //
 // At a node, Trim also removes the messages that only other nodes still have. It does not wait for those nodes.
 //
@@ -53,7 +53,7 @@ func (s *Store) Trim(ctx context.Context, topic string, id int32, below int64) e
 }
 
 func (s *Store) trim(ctx context.Context, topic string, id int32, below int64) error {
-	term := s.Replica().Term()
+	term := s.term()
 	switch {
 	case s.readOnly:
 		return ErrReadOnly
@@ -108,8 +108,8 @@ func (s *Store) trim(ctx context.Context, topic string, id int32, below int64) e
 	return s.awaitTrim(ctx, term, written.end)
 }
 
-// trimToCount is [parts.Parts.TrimToCount].
-func (s *Store) trimToCount(ctx context.Context, term int64, topic string, count int64) error {
+// TrimToCount implements [parts.Appends].
+func (s inner) TrimToCount(ctx context.Context, term int64, topic string, count int64) error {
 	queues := s.view.Recorded()
 	var wanted []wantedTrim
 	var trimmed []consumequeue.Named
@@ -141,8 +141,8 @@ func (s *Store) trimToCount(ctx context.Context, term int64, topic string, count
 
 // awaitTrim waits until the log of a term is on disk, replicated and dispatched up to a physical offset.
 func (s *Store) awaitTrim(ctx context.Context, term, end int64) error {
-	r := s.Replica()
-	if err := s.awaitHeld(ctx, end); err != nil {
+	r := s.inner()
+	if err := r.AwaitHeld(ctx, end); err != nil {
 		return err
 	}
 	if err := r.Await(ctx, func() bool { return s.log.Max() >= end || r.Term() != term }); err != nil {
@@ -155,7 +155,7 @@ func (s *Store) awaitTrim(ctx context.Context, term, end int64) error {
 }
 
 // Term implements [retention.Trimmer].
-func (h retentionHost) Term() int64 { return h.s.Replica().Term() }
+func (h retentionHost) Term() int64 { return h.s.term() }
 
 // HasFullSlave implements [retention.Trimmer].
 func (h retentionHost) HasFullSlave() bool { return h.IsMaster() && h.s.hasFullSlave() }
@@ -261,7 +261,7 @@ func (s *Store) appendPoints(
 		if frees {
 			m.Flag = trim.FlagFrees
 		}
-		at, _, err := s.Replica().submitAs(ctx, class, term, Ordinary, m)
+		at, _, err := s.inner().Submit(ctx, class, term, m)
 		if err != nil {
 			return submitted{}, err
 		}
@@ -276,7 +276,9 @@ func (s *Store) appendPoints(
 }
 
 // hasFullSlave reports whether the replicas refuse appends because the disk of a slave is full.
-func (s *Store) hasFullSlave() bool { return errors.Is(s.replicasRefusal(), parts.ErrFullSlave) }
+func (s *Store) hasFullSlave() bool {
+	return errors.Is(s.inner().ReplicasRefusal(), parts.ErrFullSlave)
+}
 
 // originOfTrim returns the origin of a trim point. earlier is the last point of its queue, which readers may not see
 // yet, or 0.

@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/reserve"
+	"github.com/warmlog/warmlog/internal/store/acks"
 	"github.com/warmlog/warmlog/internal/store/dedup"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
@@ -31,7 +32,7 @@ type appendBatch struct {
 	keys     dedup.Batch             // empty without deduplication
 	end      int64                   // physical offset that the append waits for, once it is written
 	buffered bool                    // acks writes the records, unless replicas wait for them
-	async    *ack                    // of PutAsync, which waits for the batch; nil: the caller waits
+	async    *acks.Ack               // of PutAsync, which waits for the batch; nil: the caller waits
 	admission
 }
 

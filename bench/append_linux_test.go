@@ -10,6 +10,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
@@ -198,7 +199,7 @@ func BenchmarkAppendAsync(b *testing.B) {
 func BenchmarkAppendAsyncWritten(b *testing.B) {
 	a := newAppending(b, 1024, warmlog.Options{})
 	var flight sync.WaitGroup
-	done := func(_ warmlog.Appended, err error) {
+	done := func(_ parts.Appended, err error) {
 		if err != nil {
 			b.Error(err)
 		}
@@ -208,7 +209,7 @@ func BenchmarkAppendAsyncWritten(b *testing.B) {
 	alternate(b, 1, func(n int) {
 		flight.Add(n)
 		for range n {
-			a.store.AppendAsync(a.msg, warmlog.StoreDefault, done)
+			parts.Of(a.store).AppendAsync(a.msg, false, done)
 		}
 		flight.Wait()
 	}, a.all)
@@ -230,7 +231,7 @@ func (a *appending) async(n int) {
 	flight := make(chan struct{}, 1000)
 	for range n {
 		flight <- struct{}{}
-		a.store.AppendAsync(a.msg, warmlog.StoreDefault, func(_ warmlog.Appended, err error) {
+		parts.Of(a.store).AppendAsync(a.msg, false, func(_ parts.Appended, err error) {
 			if err != nil {
 				a.b.Error(err)
 			}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule"
@@ -109,7 +110,7 @@ func addTombstones(b *testing.B, s *warmlog.Store, n int) {
 		list[i] = warmlog.Deletion{Topic: fmt.Sprint("session-", i), Position: end}
 	}
 	check(b, s.SetRole(b.Context(), getmessage.Slave))
-	check(b, s.Replica().ApplyDeletions(list))
+	check(b, parts.Of(s).ApplyDeletions(list))
 	check(b, s.SetRole(b.Context(), getmessage.Master))
 	scheduler, err := schedule.Open(s, schedule.Options{})
 	check(b, err)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/pagecache"
 )
 
@@ -44,7 +45,7 @@ func BenchmarkReadRaw(b *testing.B) {
 				for range repeats(7) {
 					began := begin()
 					for off := int64(0); off < most; {
-						n, err := store.Replica().ReadRaw(off, buf)
+						n, err := parts.Of(store).ReadRaw(off, buf)
 						check(b, err)
 						off += int64(n)
 					}

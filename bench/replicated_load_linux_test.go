@@ -12,6 +12,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/backlog"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
@@ -210,7 +211,7 @@ func (r replicatedRow) asyncLoad(b *testing.B, master *node.Node) replicatedLoad
 		m     *message.Message
 		sent  time.Time
 		times []time.Duration
-		done  func(warmlog.Appended, error)
+		done  func(parts.Appended, error)
 		batch []*message.Message
 		put   func([]warmlog.Appended, error)
 	}
@@ -219,7 +220,7 @@ func (r replicatedRow) asyncLoad(b *testing.B, master *node.Node) replicatedLoad
 	for w := range slots {
 		s := &slots[w]
 		s.m = r.producer(w)()
-		s.done = func(_ warmlog.Appended, err error) {
+		s.done = func(_ parts.Appended, err error) {
 			if err != nil && !b.Failed() {
 				b.Error(err)
 			}
@@ -227,7 +228,7 @@ func (r replicatedRow) asyncLoad(b *testing.B, master *node.Node) replicatedLoad
 			free <- s
 		}
 		s.batch = slices.Repeat([]*message.Message{s.m}, putMessages)
-		s.put = func(_ []warmlog.Appended, err error) { s.done(warmlog.Appended{}, err) }
+		s.put = func(_ []warmlog.Appended, err error) { s.done(parts.Appended{}, err) }
 	}
 	return func(phase time.Duration, calls int) (times []time.Duration) {
 		for w := range slots {
@@ -242,7 +243,7 @@ func (r replicatedRow) asyncLoad(b *testing.B, master *node.Node) replicatedLoad
 			if r.call == callPutAsync {
 				master.PutAsync(context.Background(), warmlog.PutOptions{}, s.put, s.batch...)
 			} else {
-				master.AppendAsync(s.m, s.done)
+				parts.Of(master.Store()).AppendAsync(s.m, false, s.done)
 			}
 		}
 		for range slots {

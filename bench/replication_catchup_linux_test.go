@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
 )
@@ -49,7 +50,7 @@ func BenchmarkReplicationCatchUp(b *testing.B) {
 		began := time.Now()
 		quiet = append(quiet, appends(func() bool { return time.Since(began) > 500*time.Millisecond })...)
 		evict(b, store.Dir(), copiedSegments)
-		end := store.Replica().Ends().Written
+		end := parts.Of(store).Ends().Written
 		var group sync.WaitGroup
 		done := make(chan struct{})
 		group.Go(func() {

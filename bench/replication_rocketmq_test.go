@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -18,16 +19,16 @@ import (
 // has the first messages already, because a new slave would get only the last segment.
 func BenchmarkReplicationRocketMQ(b *testing.B) {
 	master, node := served(b)
-	end := master.Replica().Ends().Written
+	end := parts.Of(master).Ends().Written
 	first := make([]byte, 4<<10)
-	_, err := master.Replica().ReadRaw(0, first)
+	_, err := parts.Of(master).ReadRaw(0, first)
 	check(b, err)
 	first = first[:commitlog.CompleteRaw(0, first, copiedSegment())]
 	follow := func() time.Duration {
 		dir, ctx := filepath.Join(b.TempDir(), "slave"), context.Background()
 		store, err := warmlog.Open(dir, warmlog.Options{SegmentSize: copiedSegment(), Role: getmessage.Slave})
 		check(b, err)
-		check(b, store.Replica().AppendRaw(ctx, 0, first))
+		check(b, parts.Of(store).AppendRaw(ctx, 0, first))
 		began := time.Now()
 		slave, err := replication.Start(store, replication.Options{Name: "slave", Protocol: replication.RocketMQ, Master: replication.At(node.Address().String())})
 		check(b, err)

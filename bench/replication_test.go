@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
@@ -57,7 +58,7 @@ func near(to string) string { return to }
 // copies benchmarks copying a log over links that via creates.
 func copies(b *testing.B, via func(to string) string) {
 	master, node := served(b)
-	end, address := master.Replica().Ends().Written, via(node.Address().String())
+	end, address := parts.Of(master).Ends().Written, via(node.Address().String())
 	follow(b, address, end)
 	rawPair(b, master.Dir(), end, via)
 	var engines, raws, ratios []float64

@@ -6,6 +6,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
@@ -79,7 +80,7 @@ func TestSendBackWaitsForARepair(t *testing.T) {
 func TestCommitWaitsForTheRepairOfItsHalfMessage(t *testing.T) {
 	t.Parallel()
 	master, c, _ := pairWithCorruptBody(t)
-	offset := master.Store().Replica().Ends().Written
+	offset := parts.Of(master.Store()).Ends().Written
 	half := c.half("pay 200")
 	waitfor.True(t, "the copy at the slave", func() bool {
 		slaves := master.Node().Status().Slaves

@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -46,7 +47,7 @@ func lose(t testing.TB, dir string, from int64) {
 	must(t, err)
 	for v, err := range s.Messages(context.Background(), "Orders", 0, from) {
 		must(t, err)
-		must(t, s.Replica().Truncate(context.Background(), v.PhysicalOffset()))
+		must(t, parts.Of(s).Truncate(context.Background(), v.PhysicalOffset()))
 		break
 	}
 	must(t, s.Close())

@@ -1,7 +1,7 @@
 // Package broker is a broker for RocketMQ's official clients. It adds RocketMQ's protocol to a node, which owns the
 // store, replication, the progress of consumers and the routing of pulls. Package node is the same without a protocol.
 //
-//	client ─▶ remoting ─▶ requests.go ─▶ handle_send.go      warmlog.Store.AppendAsync
+//	client ─▶ remoting ─▶ requests.go ─▶ handle_send.go      AppendAsync of the store
 //	                                     handle_pull.go      warmlog.Store.Get, Register; the node's router
 //	                                     handle_pop.go       internal/pop: leases of package group
 //	                                     handle_offsets.go   internal/node/offsets

@@ -1,6 +1,10 @@
 package broker
 
-import "time"
+import (
+	"time"
+
+	"github.com/warmlog/warmlog/internal/store/parts"
+)
 
 // LockHolder returns the client that has locked the first queue of a topic, or "".
 func (b *Broker) LockHolder(group, topic string) string { return b.locks.Holder(group, topic, 0) }
@@ -23,7 +27,7 @@ func (b *Broker) HasTablesOf(other *Broker) bool {
 // UsableSlaves returns the number of slaves that have reported the whole log, and that consumers may read from.
 func (b *Broker) UsableSlaves() (n int) {
 	for _, p := range b.router.Peers(nil, 0) {
-		if p.Alive && p.Readable && p.End == b.store.Replica().Ends().Written {
+		if p.Alive && p.Readable && p.End == parts.Of(b.store).Ends().Written {
 			n++
 		}
 	}

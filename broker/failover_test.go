@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
@@ -59,7 +60,7 @@ func (g *group) lead(b *broker.Broker) {
 func awaitVisible(t testing.TB, slave, master *broker.Broker) {
 	t.Helper()
 	waitfor.Equal(t, "the lag of the slave", 0, func() int64 {
-		return master.Store().Replica().Ends().Visible - slave.Store().Replica().Ends().Visible
+		return parts.Of(master.Store()).Ends().Visible - parts.Of(slave.Store()).Ends().Visible
 	})
 }
 

@@ -4,9 +4,9 @@ import (
 	"strings"
 
 	"github.com/warmlog/warmlog/broker/internal/protocol"
-	"github.com/warmlog/warmlog/broker/internal/sql92"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/broker/sql92"
 	"github.com/warmlog/warmlog/message"
 )
 

@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/memlease"
@@ -44,16 +45,16 @@ func newSmallSlave(t *testing.T, acks int, hasLease bool) *smallSlave {
 
 // fill sends messages until the slave has no space for the last one.
 func (p *smallSlave) fill(t *testing.T, props ...string) {
-	isFull := func() bool { return errors.Is(p.slave.Store().Replica().Writable(), warmlog.ErrNoSpace) }
+	isFull := func() bool { return errors.Is(parts.Of(p.slave.Store()).Writable(), warmlog.ErrNoSpace) }
 	for !isFull() {
-		before := p.master.Store().Replica().Ends().Written
+		before := parts.Of(p.master.Store()).Ends().Written
 		request := command(remoting.SendMessage, "producerGroup", "shop", "topic", "Filler", "defaultTopic", "TBW102",
 			"defaultTopicQueueNums", 1, "queueId", 0, "sysFlag", 0, "bornTimestamp", 1, "flag", 0,
 			"properties", properties(props...))
 		request.Body = []byte(strings.Repeat(" ", 330<<10))
 		go func() { _, _ = p.c.conn.Call(t.Context(), request) }() // the last answer is a timeout
 		waitfor.True(t, "a stored message, or a full slave", func() bool {
-			return isFull() || p.slave.Store().Replica().Ends().Visible >= before+int64(len(request.Body))
+			return isFull() || parts.Of(p.slave.Store()).Ends().Visible >= before+int64(len(request.Body))
 		})
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/internal/settings"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/base/private"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/progress"
 )
@@ -160,7 +160,7 @@ func (b *Broker) submitDeletion(ctx context.Context, d settings.Deletion) (s set
 	}
 	b.pops.WithTopic(d.Name, func() {
 		topic := work.Deletion{Topic: d.Name, Term: d.Term, With: d.Records}
-		s.End, s.Wait, err = private.Of(b.store).SubmitDeletion(ctx, topic)
+		s.End, s.Wait, err = parts.Of(b.store).SubmitDeletion(ctx, topic)
 	})
 	return s, err
 }

@@ -32,7 +32,7 @@ func (b *Broker) presentSettings() config.Settings {
 	if b.o.Master != nil {
 		s.MasterHA = b.o.Master()
 	}
-	s.SegmentSize = b.store.Replica().SegmentSize()
+	s.SegmentSize = b.store.SegmentSize()
 	s.DefaultQueues = template.WriteQueues
 	return s
 }

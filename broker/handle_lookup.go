@@ -166,7 +166,7 @@ func (b *Broker) queryMessage(r *remoting.Request, answer *remoting.Command) err
 	}
 	slices.Reverse(records)
 	answer.Body = slices.Concat(records...)
-	ends := b.store.Replica().Ends()
+	ends := parts.Of(b.store).Ends()
 	answer.Fields.Set("indexLastUpdateTimestamp", strconv.FormatInt(ends.Time, 10))
 	answer.Fields.Set("indexLastUpdatePhyoffset", strconv.FormatInt(ends.Visible, 10))
 	if len(answer.Body) == 0 {

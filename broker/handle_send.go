@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/traffic"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/broker/config"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
@@ -88,7 +89,7 @@ func (b *Broker) send(r *remoting.Request) {
 			p.complete(stored, err)
 		})
 	default:
-		b.store.AppendAsync(messages[0], warmlog.StoreDefault, p.completeOne)
+		parts.Of(b.store).AppendAsync(messages[0], false, p.completeOne)
 		send.End()
 	}
 }

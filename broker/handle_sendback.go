@@ -8,9 +8,9 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/broker/config"
 	"github.com/warmlog/warmlog/internal/node/journal"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
@@ -123,8 +123,8 @@ func (b *Broker) appendReturned(m *message.Message, group string, original *mess
 		Group: group, Topic: string(original.Topic()), QueueID: original.QueueID(), Offset: original.QueueOffset(),
 	}
 	ctx, class := b.ctx, work.Class{Origin: work.Accepted, Input: input}
-	replica := b.store.Replica()
-	_, wait, err := private.Of(replica.Store).Submit(ctx, class, replica.Term(), m)
+	replica := parts.Of(b.store)
+	_, wait, err := replica.Submit(ctx, class, replica.Term(), m)
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/progress"
@@ -145,7 +146,7 @@ func TestMasterWithNewDiskHasTablesOfReplica(t *testing.T) {
 	at.send("Orders", 0, "x")
 	waitfor.Equal(t, "the queues at the slave", 7, func() int { return there.topicQueues("Orders") })
 	waitfor.Equal(t, "the lag of the slave", 0, func() int64 {
-		return master.Store().Replica().Ends().Written - slave.Store().Replica().Ends().Written
+		return parts.Of(master.Store()).Ends().Written - parts.Of(slave.Store()).Ends().Written
 	})
 	must(t, master.Close())
 

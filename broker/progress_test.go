@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
@@ -46,7 +47,7 @@ func follows(t testing.TB, slave, master *broker.Broker) {
 	type copied struct{ log, epoch, tables bool }
 	waitfor.Equal(t, "the copies at the slave", copied{true, true, true}, func() copied {
 		return copied{
-			log:    slave.Store().Replica().Ends().Visible == master.Store().Replica().Ends().Written,
+			log:    parts.Of(slave.Store()).Ends().Visible == parts.Of(master.Store()).Ends().Written,
 			epoch:  slave.Node().Epoch() == master.Node().Epoch(),
 			tables: slave.HasTablesOf(master),
 		}
@@ -117,7 +118,7 @@ func TestProgressFollowsRestartedQueue(t *testing.T) {
 		hours.Add(1)
 		_, err := master.Store().Retain(t.Context())
 		must(t, err)
-		return master.Store().Replica().Ends().Min
+		return parts.Of(master.Store()).Ends().Min
 	})
 	slave := open(t, g.options("", 1))
 	c = connect(t, slave)

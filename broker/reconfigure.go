@@ -79,7 +79,7 @@ func (b *Broker) waitsForSlaves() bool { return b.o.Lease != nil || b.replicatio
 // reconfigure changes the settings that the store and the node own. The others are read from Broker.settings at each
 // use. After an error nothing has changed.
 func (b *Broker) reconfigure(from, to *config.Settings) error {
-	if err := retention.Limits(to.Retention).CheckSegmentSize(b.store.Replica().SegmentSize()); err != nil {
+	if err := retention.Limits(to.Retention).CheckSegmentSize(b.store.SegmentSize()); err != nil {
 		return err
 	}
 	if from.InSync != to.InSync {

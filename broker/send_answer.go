@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/traffic"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/broker/advice"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/schedule"
@@ -27,8 +28,8 @@ type pendingSend struct {
 }
 
 // completeOne is complete for a single message.
-func (p *pendingSend) completeOne(stored warmlog.Appended, err error) {
-	p.single[0] = stored
+func (p *pendingSend) completeOne(stored parts.Appended, err error) {
+	p.single[0] = warmlog.Appended(stored)
 	p.complete(p.single[:], err)
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/broker/takeover"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/routing"
@@ -45,7 +46,7 @@ func (b *Broker) refuseTakeover(ctx context.Context) error {
 		return errors.Join(ctx.Err(), b.refusalOf(survey))
 	}
 	defer store.Close()
-	if err := store.Replica().IgnoreWatermark(ctx); err != nil {
+	if err := parts.Of(store).IgnoreWatermark(ctx); err != nil {
 		return err
 	}
 	if survey, err = takeover.InspectFor(ctx, store, b.o.Name, b.o.Schedule.MaxWaiting); err != nil {
@@ -99,7 +100,7 @@ func (b *Broker) openTakeover(ctx context.Context) error {
 	}
 	if mark.Stage == layout.Found || b.followsRocketMQ() {
 		mark.LogOnly = mark.LogOnly || mark.Stage == layout.NoTakeover
-		mark.Stage, mark.End = layout.Accepted, b.store.Replica().Ends().Written
+		mark.Stage, mark.End = layout.Accepted, parts.Of(b.store).Ends().Written
 		if b.followsRocketMQ() { // the master sends its progress
 			mark.ProgressSaved = 0
 		}

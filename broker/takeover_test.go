@@ -20,6 +20,7 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/fixtures"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -305,8 +306,8 @@ func TestCopyOfRocketMQsLogIsTakenOver(t *testing.T) {
 		Name: "copy", Protocol: replication.RocketMQ, Master: replication.At(master.Node().Address().String()),
 	})
 	must(t, err)
-	waitfor.AtLeast(t, "the copy", master.Store().Replica().Ends().Written,
-		func() int64 { return s.Replica().Ends().Written })
+	waitfor.AtLeast(t, "the copy", parts.Of(master.Store()).Ends().Written,
+		func() int64 { return parts.Of(s).Ends().Written })
 	must(t, errors.Join(slave.Close(), s.Close()))
 	open(t, h.with(broker.Options{Dir: dir}))
 	h.awaitLog(`"imported RocketMQ's waiting work" timers=20`)

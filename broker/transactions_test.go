@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -198,7 +199,7 @@ func TestTransactionIsExactAtEachEndOfLog(t *testing.T) {
 		must(t, os.CopyFS(o.Dir+"/config", os.DirFS(dir+"/config")))
 		s, err := warmlog.Open(o.Dir, warmlog.Options{Role: getmessage.Slave, QueueFileSize: 20 * 1000})
 		must(t, err)
-		must(t, errors.Join(s.Replica().Truncate(t.Context(), end), s.Close()))
+		must(t, errors.Join(parts.Of(s).Truncate(t.Context(), end), s.Close()))
 		b := open(t, o)
 		commitChecked(t, b)
 		wantStored(t, b, "Orders", "first", "second")

@@ -76,7 +76,7 @@ func (s *laggingSlave) open() {
 		return maps.All(map[string]int64{laggingGroup: 0})
 	}
 	s.store = storetest.Create(s.t, s.dir, storetest.ManualRetention(o))
-	storetest.Must(s.t, s.store.Replica().SetVisibleLimit(math.MaxInt64))
+	storetest.Must(s.t, parts.Of(s.store).SetVisibleLimit(math.MaxInt64))
 }
 
 func (s *laggingSlave) logStart() int64 { return parts.Of(s.store).Log.Min() }
@@ -114,7 +114,7 @@ func (s *laggingSlave) append(shapes []recordShape) {
 		}
 		raw = append(raw, s.addRecord(shape, start+int64(len(raw)))...)
 	}
-	storetest.Must(s.t, s.store.Replica().AppendRaw(s.t.Context(), start, raw))
+	storetest.Must(s.t, parts.Of(s.store).AppendRaw(s.t.Context(), start, raw))
 	s.settle()
 }
 
@@ -198,8 +198,8 @@ func (s *laggingSlave) replace(at int64) {
 	for _, v := range s.records[first:] {
 		shapes = append(shapes, recordShape{v.QueueID(), int64(v.Size())})
 	}
-	storetest.Must(s.t, s.store.Replica().Truncate(s.t.Context(), at))
-	storetest.Must(s.t, s.store.Replica().SetVisibleLimit(math.MaxInt64))
+	storetest.Must(s.t, parts.Of(s.store).Truncate(s.t.Context(), at))
+	storetest.Must(s.t, parts.Of(s.store).SetVisibleLimit(math.MaxInt64))
 	s.records = s.records[:first]
 	for id := range s.queues {
 		s.queues[id] = slices.DeleteFunc(s.queues[id], isCut)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
@@ -42,7 +43,7 @@ func FuzzColdReads(f *testing.F) {
 		}
 		synctest.Test(t, func(t *testing.T) {
 			s := coldSlave{t: t, store: storetest.Create(t, t.TempDir(), o)}
-			storetest.Must(t, s.store.Replica().SetVisibleLimit(math.MaxInt64))
+			storetest.Must(t, parts.Of(s.store).SetVisibleLimit(math.MaxInt64))
 			s.append(slices.Repeat([]int{3000}, 400))
 			for i := 0; i+1 < min(len(steps), 60); i += 2 {
 				s.step(steps[i]%8, int32(steps[i]/8%2), int(steps[i+1]))
@@ -114,7 +115,7 @@ func (s *coldSlave) append(sizes []int) {
 		raw = append(raw, record...)
 		s.records = append(s.records, message.ViewOf(record))
 	}
-	storetest.Must(s.t, s.store.Replica().AppendRaw(s.t.Context(), start, raw))
+	storetest.Must(s.t, parts.Of(s.store).AppendRaw(s.t.Context(), start, raw))
 	storetest.Must(s.t, s.store.Dispatch(s.t.Context()))
 	storetest.Must(s.t, s.store.Checkpoint(s.t.Context()))
 	for _, path := range storetest.DataFiles(s.t, s.store.Dir()) {
@@ -133,8 +134,8 @@ func (s *coldSlave) replace(first int) {
 	for _, v := range s.records[first:] {
 		sizes = append(sizes, len(v.Body()))
 	}
-	storetest.Must(s.t, s.store.Replica().Truncate(s.t.Context(), s.records[first].PhysicalOffset()))
-	storetest.Must(s.t, s.store.Replica().SetVisibleLimit(math.MaxInt64))
+	storetest.Must(s.t, parts.Of(s.store).Truncate(s.t.Context(), s.records[first].PhysicalOffset()))
+	storetest.Must(s.t, parts.Of(s.store).SetVisibleLimit(math.MaxInt64))
 	s.records = s.records[:first]
 	s.version++
 	s.append(sizes)

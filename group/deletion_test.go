@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -22,8 +23,8 @@ func (n *node) takeOver(master *node) {
 	must(n.t, master.store.SetRole(ctx, getmessage.Slave))
 	ends, buf := master.store.Stats(), make([]byte, master.store.SegmentSize())
 	for at := max(n.store.Stats().Written, ends.Min); at < ends.Written; {
-		size, err := master.store.Replica().ReadRaw(at, buf)
-		must(n.t, errors.Join(err, n.store.Replica().AppendRaw(ctx, at, buf[:size])))
+		size, err := parts.Of(master.store).ReadRaw(at, buf)
+		must(n.t, errors.Join(err, parts.Of(n.store).AppendRaw(ctx, at, buf[:size])))
 		at += int64(size)
 	}
 	must(n.t, n.store.SetRole(ctx, getmessage.Master))

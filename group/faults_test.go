@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -156,7 +157,7 @@ func TestSnapshotKeepsWaitingMessages(t *testing.T) {
 	storetest.Each(t, map[string]func(*node, int64){
 		"retention": func(n *node, _ int64) { n.expire() },
 		"truncation": func(n *node, at int64) {
-			must(n.t, errors.Join(n.store.SetRole(ctx, getmessage.Slave), n.store.Replica().Truncate(ctx, at),
+			must(n.t, errors.Join(n.store.SetRole(ctx, getmessage.Slave), parts.Of(n.store).Truncate(ctx, at),
 				n.store.SetRole(ctx, getmessage.Master), n.fill(9, 20<<10)))
 		},
 	}, func(t *testing.T, change func(*node, int64)) {

@@ -11,17 +11,17 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule"
+	"go.uber.org/goleak"
 )
 
 func TestMain(m *testing.M) {
@@ -281,7 +281,7 @@ func TestTruncationUndoesAck(t *testing.T) {
 	at := n.store.Stats().Written
 	must(t, n.Ack(ctx, kept...))
 	lost := n.expect(one, "b1")
-	must(t, errors.Join(n.store.SetRole(ctx, getmessage.Slave), n.store.Replica().Truncate(ctx, at), n.store.SetRole(ctx, getmessage.Master)))
+	must(t, errors.Join(n.store.SetRole(ctx, getmessage.Slave), parts.Of(n.store).Truncate(ctx, at), n.store.SetRole(ctx, getmessage.Master)))
 	n.expect(one, "b1")
 	is(t, n.Ack(ctx, lost...), group.ErrStale)
 	must(t, n.Ack(ctx, kept...))
@@ -344,7 +344,7 @@ func BenchmarkPullAck(b *testing.B) {
 		b.Run(fmt.Sprintf("%s/workers=%d/batch=%d", row.name, row.workers, row.max), func(b *testing.B) {
 			n := start(b, warmlog.Options{Durability: row.durability, SegmentSize: 256 << 20, QueueFileSize: 6_000_000}, group.Options{})
 			for range b.N - 1 {
-				n.store.AppendAsync(&message.Message{Topic: "jobs", Body: make([]byte, 100)}, warmlog.StoreDefault, nil)
+				parts.Of(n.store).AppendAsync(&message.Message{Topic: "jobs", Body: make([]byte, 100)}, false, nil)
 			}
 			n.send(0, "last")
 			b.ReportAllocs()

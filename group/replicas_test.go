@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -28,7 +29,7 @@ type slaves struct {
 
 // loseSlaves stops the high watermark, and makes appends fail with an error. With nil they wait in vain.
 func (n *node) loseSlaves(refusal error) *slaves {
-	s, r := &slaves{n: n}, n.store.Replica()
+	s, r := &slaves{n: n}, parts.Of(n.store)
 	s.refusal.Store(&refusal)
 	must(n.t, r.SetVisibleLimit(r.Ends().Written))
 	r.SetReplicas(func() error { return *s.refusal.Load() }, func(ctx context.Context, end int64) (int, error) {
@@ -41,13 +42,13 @@ func (n *node) loseSlaves(refusal error) *slaves {
 			return 0, fmt.Errorf("%w: %w", replication.ErrNotHeld, err)
 		}
 		return 1, nil
-	})
+	}, nil)
 	return s
 }
 
 func (s *slaves) comeBack() {
-	r := s.n.store.Replica()
-	r.SetReplicas(nil, nil)
+	r := parts.Of(s.n.store)
+	r.SetReplicas(nil, nil, nil)
 	must(s.n.t, r.SetVisibleLimit(math.MaxInt64))
 }
 
@@ -63,7 +64,7 @@ func TestGroupGoesOnWithoutSlaves(t *testing.T) {
 		must(t, n.Ack(t.Context(), b.Leases[1]))
 		_, err := n.Extend(t.Context(), b.Leases[2], time.Hour)
 		must(t, err)
-		if ends := n.store.Replica().Ends(); durability == warmlog.Flushed && ends.Durable < ends.Written {
+		if ends := parts.Of(n.store).Ends(); durability == warmlog.Flushed && ends.Durable < ends.Written {
 			t.Errorf("the extension is not on disk: %+v", ends)
 		}
 		is(t, n.Ack(t.Context(), b.Leases[1]), group.ErrStale)
@@ -94,8 +95,8 @@ func TestGroupWaitsOnceForSilentSlave(t *testing.T) {
 		n := start(t, warmlog.Options{}, group.Options{})
 		n.send(0, "a", "b")
 		silent := n.loseSlaves(nil)
-		replica := n.store.Replica()
-		_, _, err := replica.Submit(ctx, replica.Term(), warmlog.Ordinary, &message.Message{Topic: "jobs"})
+		replica := parts.Of(n.store)
+		_, _, err := replica.Submit(ctx, work.Class{}, replica.Term(), &message.Message{Topic: "jobs"})
 		must(t, err)
 		var b group.Batch
 		began := time.Now()
@@ -220,7 +221,7 @@ func TestDeadLettersWaitForSlaves(t *testing.T) {
 // leadAgain begins another term of the store, which keeps its high watermark.
 func (n *node) leadAgain() {
 	must(n.t, n.store.SetRole(ctx, getmessage.Slave))
-	must(n.t, parts.Of(n.store).Lead(ctx, n.store.Replica().Ends().Visible))
+	must(n.t, parts.Of(n.store).Lead(ctx, parts.Of(n.store).Ends().Visible))
 }
 
 func TestGroupContinuesAfterHiddenRecords(t *testing.T) {
@@ -256,22 +257,22 @@ func TestGroupContinuesAfterHiddenRecords(t *testing.T) {
 func TestGroupWaitsForHiddenMessages(t *testing.T) {
 	first := start(t, warmlog.Options{}, group.Options{})
 	first.send(0, "a")
-	shown := first.store.Replica().Ends().Written
+	shown := parts.Of(first.store).Ends().Written
 	first.send(0, "b", "c")
 	leases := first.expect(group.Request{}, "a1b1c1")
 	must(t, first.Ack(ctx, leases[1]))
-	log := make([]byte, first.store.Replica().Ends().Written)
-	_, err := first.store.Replica().ReadRaw(0, log)
+	log := make([]byte, parts.Of(first.store).Ends().Written)
+	_, err := parts.Of(first.store).ReadRaw(0, log)
 	must(t, err)
 
 	n := start(t, warmlog.Options{Role: getmessage.Slave}, group.Options{})
-	must(t, n.store.Replica().SetVisibleLimit(shown))
-	must(t, n.store.Replica().AppendRaw(ctx, 0, log))
+	must(t, parts.Of(n.store).SetVisibleLimit(shown))
+	must(t, parts.Of(n.store).AppendRaw(ctx, 0, log))
 	n.leadAgain()
 	n.passMinute()
 	is(t, n.Take(1, &group.Batch{}), replication.ErrTooFew)
 
-	must(t, n.store.Replica().SetVisibleLimit(math.MaxInt64))
+	must(t, parts.Of(n.store).SetVisibleLimit(math.MaxInt64))
 	n.expect(one, "a2")
 	n.expect(one, "c2")
 }
@@ -281,7 +282,7 @@ func TestMasterFindsAHiddenSnapshot(t *testing.T) {
 	const segment = 64 << 10
 	o := warmlog.Options{SegmentSize: segment, Retention: warmlog.Retention{MaxBytes: 1}}
 	first := start(t, o, group.Options{})
-	from := first.store.Replica()
+	from := parts.Of(first.store)
 	first.send(0, "old")
 	must(t, first.Ack(ctx, first.expect(one, "old1")...))
 	for from.Ends().Written < segment {
@@ -302,8 +303,8 @@ func TestMasterFindsAHiddenSnapshot(t *testing.T) {
 	must(t, err)
 
 	n := start(t, warmlog.Options{Role: getmessage.Slave, SegmentSize: segment}, group.Options{})
-	must(t, n.store.Replica().SetVisibleLimit(shown))
-	must(t, n.store.Replica().AppendRaw(ctx, segment, log))
+	must(t, parts.Of(n.store).SetVisibleLimit(shown))
+	must(t, parts.Of(n.store).AppendRaw(ctx, segment, log))
 	n.leadAgain()
 	n.passMinute()
 	n.expect(group.Request{}, "b2")

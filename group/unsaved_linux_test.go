@@ -11,6 +11,8 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -37,10 +39,10 @@ func startCrowded(t *testing.T, jobs int) crowded {
 func (n *node) crowd() (filler string) {
 	_, err := n.store.Retain(ctx) // loads the journal
 	must(n.t, errors.Join(err, n.store.Checkpoint(ctx)))
-	replica, other := n.store.Replica(), &message.Message{Topic: "other"}
+	replica, other := parts.Of(n.store), &message.Message{Topic: "other"}
 	filler = disktest.Fill(n.t, filepath.Dir(n.store.Dir()))
 	untilRefused(n.t, func(int) error {
-		_, _, err := replica.Submit(ctx, replica.Term(), warmlog.Urgent, other)
+		_, _, err := replica.Submit(ctx, work.Class{Origin: work.Urgent}, replica.Term(), other)
 		return err
 	})
 	return filler
@@ -198,7 +200,7 @@ func TestInterruptedSaveSkipsNoMessage(t *testing.T) {
 		t.Fatalf("the save has %d records", len(cuts))
 	}
 	for _, cut := range slices.Backward(cuts) {
-		must(t, errors.Join(n.store.SetRole(ctx, getmessage.Slave), n.store.Replica().Truncate(ctx, cut),
+		must(t, errors.Join(n.store.SetRole(ctx, getmessage.Slave), parts.Of(n.store).Truncate(ctx, cut),
 			n.store.SetRole(ctx, getmessage.Master)))
 		got := n.unfinished()
 		even := slices.DeleteFunc(slices.Clone(got), func(offset int64) bool { return offset%2 == 1 })

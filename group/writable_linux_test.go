@@ -23,7 +23,7 @@ func TestSpaceForAcceptedWorkMakesStoreUnwritable(t *testing.T) {
 	small := filepath.Join(disk, "small")
 	must(t, os.WriteFile(small, make([]byte, 32<<10), 0o600))
 	n := startIn(t, filepath.Join(disk, "store"), smallFiles, group.Options{})
-	replica, ledger := n.store.Replica(), parts.Of(n.store).Work
+	replica, ledger := parts.Of(n.store), parts.Of(n.store).Work
 	must(t, replica.Writable())
 	n.produce("jobs")
 	is(t, replica.Writable(), warmlog.ErrNoSpace)

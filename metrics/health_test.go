@@ -80,11 +80,11 @@ func TestStartingMasterIsUnhealthy(t *testing.T) {
 func TestHealthShowsRefusalsWithoutTheNode(t *testing.T) {
 	s := storetest.Create(t, t.TempDir(), warmlog.Options{})
 	h := metrics.Handler(s)
-	s.Replica().SetReplicas(func() error { return replication.ErrLeaseLost }, nil)
+	parts.Of(s).SetReplicas(func() error { return replication.ErrLeaseLost }, nil, nil)
 	awaitHealth(t, h, http.StatusServiceUnavailable, replication.ErrLeaseLost.Error())
 	expect(t, h, map[string]float64{"healthy": 0})
 
-	s.Replica().SetReplicas(nil, nil)
+	parts.Of(s).SetReplicas(nil, nil, nil)
 	parts.Of(s).Health.Update(health.NoSpace, s.Dir(), warmlog.ErrNoSpace) // as the ledger does
 	awaitHealth(t, h, http.StatusServiceUnavailable, warmlog.NoSpace)
 	storetest.Must(t, s.SetRole(t.Context(), getmessage.Slave))

@@ -19,6 +19,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/metrics"
 	"github.com/warmlog/warmlog/progress"
@@ -104,7 +105,7 @@ func TestEvictedLogIsShownCold(t *testing.T) {
 	f, err := os.Open(segments[1].File)
 	storetest.Must(t, err)
 	defer f.Close()
-	offset, err := s.Replica().QueueOffset(t.Context(), "orders", 0, segments[1].From)
+	offset, err := parts.Of(s).QueueOffset(t.Context(), "orders", 0, segments[1].From)
 	storetest.Must(t, err)
 	storetest.Evict(t, f)
 	h := metrics.Handler(s, lagging(progress.Lag{Topic: "orders", Group: "late", Offset: offset, End: end}))

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/backlog"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -23,7 +24,7 @@ func TestSlowedBacklogIsShown(t *testing.T) {
 	defer s.Close()
 	l.Evict(t)
 	h, block := metrics.Handler(s), make([]byte, 4<<20)
-	_, err = s.Replica().ReadRaw(0, block)
+	_, err = parts.Of(s).ReadRaw(0, block)
 	storetest.Must(t, err)
 	expect(t, h, map[string]float64{"backlog_slowed ": 0, "backlog_slowed_seconds_total": 0})
 
@@ -35,7 +36,7 @@ func TestSlowedBacklogIsShown(t *testing.T) {
 		for ctx.Err() == nil {
 			_, err := s.Append(t.Context(), storetest.Message("orders", 0, 0, 10))
 			if err == nil {
-				_, err = s.Replica().ReadRaw(0, block)
+				_, err = parts.Of(s).ReadRaw(0, block)
 			}
 			if err != nil {
 				t.Error(err)

@@ -51,15 +51,6 @@ func (n *Node) Append(ctx context.Context, m *message.Message) (warmlog.Appended
 	return placed, n.explainRefusal(err, placed.Size > 0)
 }
 
-// AppendAsync is [Node.Append] with a callback for the result: see [warmlog.Store.AppendAsync].
-func (n *Node) AppendAsync(m *message.Message, done func(warmlog.Appended, error)) {
-	n.store.AppendAsync(m, warmlog.StoreDefault, func(placed warmlog.Appended, err error) {
-		if done != nil {
-			done(placed, n.explainRefusal(err, placed.Size > 0))
-		}
-	})
-}
-
 // Sync waits until all changes so far are as safe as an append, and readers see them: see [warmlog.Store.Sync]. It
 // fails like [Node.Put] at a slave, and while slaves are missing.
 //

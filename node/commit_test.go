@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -153,7 +154,7 @@ func TestFlushOffsetsSyncsTheLogWithTheOffsets(t *testing.T) {
 		m.open().fill("old", 10)
 		m.commit(10)
 		storetest.Must(t, m.FlushOffsets(t.Context()))
-		if saved, ends := m.durableOffset(), m.Store().Replica().Ends(); saved != 10 || ends.Durable != ends.Written {
+		if saved, ends := m.durableOffset(), parts.Of(m.Store()).Ends(); saved != 10 || ends.Durable != ends.Written {
 			t.Errorf("a kill leaves the offset %d, and the log the ends %+v", saved, ends)
 		}
 	})

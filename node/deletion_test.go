@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
@@ -176,7 +177,7 @@ func TestDeletionFreesAFullSlaveThatKeepsUnreadMessages(t *testing.T) {
 		a.fill("unread", 6000)
 		waitfor.True(t, "the full slave", func() bool {
 			kept := storetest.Condition(b.Store(), warmlog.KeptUnread, layout.Store(b.dir).CommitLog())
-			return kept != nil && b.Store().Replica().Writable() != nil
+			return kept != nil && parts.Of(b.Store()).Writable() != nil
 		})
 		storetest.Must(t, a.DeleteTopic(t.Context(), topic))
 		b.follows(a)

@@ -26,7 +26,7 @@
 // # Producers
 //
 // Only the master stores messages. A slave returns a [NotMasterError] with the master's client address. [Node.Append]
-// and [Node.AppendAsync] are the short forms of Put and PutAsync for one message.
+// is the short form of Put for one message.
 //
 // An append can fail after its message is stored. To retry without storing it twice, give the message a UniqueKey and
 // set Options.Store.Deduplication, or pass the expected end of its queue to [Node.Put]. docs/exactly-once.md describes

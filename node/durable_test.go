@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -17,7 +18,7 @@ import (
 	"github.com/warmlog/warmlog/node"
 )
 
-func (m *member) logEnd() int64 { return m.Store().Replica().Ends().Written }
+func (m *member) logEnd() int64 { return parts.Of(m.Store()).Ends().Written }
 
 func (m *member) flush() {
 	m.t.Helper()

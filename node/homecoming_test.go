@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/node/router"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -69,10 +70,10 @@ func TestSlaveThatHidesItsLogReportsTheConsumer(t *testing.T) {
 		slave.follows(master)
 		slave.cutOff()
 		master.fill("second", 500)
-		log := slave.Store().Replica()
+		log := parts.Of(slave.Store())
 		end := log.Ends().Written
-		rest := make([]byte, master.Store().Replica().Ends().Written-end)
-		_, err := master.Store().Replica().ReadRaw(end, rest)
+		rest := make([]byte, parts.Of(master.Store()).Ends().Written-end)
+		_, err := parts.Of(master.Store()).ReadRaw(end, rest)
 		storetest.Must(t, errors.Join(err, log.SetVisibleLimit(end), log.AppendRaw(t.Context(), end, rest)))
 
 		if p := slave.pull(10); p.offsets != nil {

@@ -23,9 +23,9 @@ func (m *member) appendErrors() map[string]error {
 	_, appendErr := m.Append(m.t.Context(), one)
 	_, allErr := m.Put(m.t.Context(), warmlog.PutOptions{}, one, one)
 	async := make(chan error, 1)
-	m.AppendAsync(one, func(_ warmlog.Appended, err error) { async <- err })
+	m.PutAsync(m.t.Context(), warmlog.PutOptions{}, func(_ []warmlog.Appended, err error) { async <- err }, one)
 	return map[string]error{
-		"Append": appendErr, "Put": allErr, "AppendAsync": waitfor.Receive(m.t, "the callback", async),
+		"Append": appendErr, "Put": allErr, "PutAsync": waitfor.Receive(m.t, "the callback", async),
 	}
 }
 

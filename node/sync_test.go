@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	workqueue "github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -62,7 +63,7 @@ func TestSyncGivesTheSlaveEachKindOfChange(t *testing.T) {
 		master.reaches(slave, memnet.Fault{Delay: distance})
 		r.change(master)
 		waitfor.Call(t, "Sync", master.Sync)
-		if e := master.Store().Replica().Ends(); e.Visible != e.Written {
+		if e := parts.Of(master.Store()).Ends(); e.Visible != e.Written {
 			t.Errorf("readers do not see the change: %+v", e)
 		}
 		next := slave.killed()
@@ -80,7 +81,7 @@ func TestConcurrentSyncsShareTheirWaitAndNeedNoDisk(t *testing.T) {
 		master, slave := openPair(t, synchronous, withoutSaves)
 		master.fill("x", 1)
 		master.reaches(slave, memnet.Fault{Delay: distance / 10})
-		began, durable := time.Now(), master.Store().Replica().Ends().Durable
+		began, durable := time.Now(), parts.Of(master.Store()).Ends().Durable
 		var callers sync.WaitGroup
 		for i := range 64 {
 			callers.Go(func() {
@@ -91,7 +92,7 @@ func TestConcurrentSyncsShareTheirWaitAndNeedNoDisk(t *testing.T) {
 			})
 		}
 		waitfor.Return(t, "the callers", callers.Wait)
-		e := master.Store().Replica().Ends()
+		e := parts.Of(master.Store()).Ends()
 		if took := time.Since(began); took > 3*distance/10 || e.Durable != durable || master.savedOffset() >= 0 {
 			t.Errorf("the calls have taken %v: %+v", took, e)
 		}

@@ -10,7 +10,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/trim"
@@ -224,7 +223,7 @@ func (n *Node) DeleteTopic(ctx context.Context, topic string) error {
 	if !n.router.Leads() {
 		return n.explainRefusal(warmlog.ErrRole, false)
 	}
-	ctx, err := private.Of(n.store).AdmitContext(ctx)
+	ctx, err := parts.Of(n.store).AdmitContext(ctx)
 	if err != nil {
 		return n.explainRefusal(err, false)
 	}
@@ -232,7 +231,7 @@ func (n *Node) DeleteTopic(ctx context.Context, topic string) error {
 	var wait func(context.Context) error
 	err = n.catalog.Delete(ctx, topic, func(d work.Deletion) (err error) {
 		d.With = append(d.With, n.offsets.RecordOfDeletion(topic, ""))
-		_, wait, err = private.Of(n.store).SubmitDeletion(ctx, d)
+		_, wait, err = parts.Of(n.store).SubmitDeletion(ctx, d)
 		return err
 	})
 	if err != nil {

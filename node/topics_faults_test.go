@@ -12,6 +12,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
@@ -288,7 +289,7 @@ func TestRunningSlaveThatStartsOverTakesTheDocumentAgain(t *testing.T) {
 		a.machine.SetFault(b.machine, memnet.Fault{Cut: memnet.Stalled})
 		b.losesMaster()
 		a.pushesOut()
-		storetest.Must(t, b.Store().Replica().StartOver(t.Context()))
+		storetest.Must(t, parts.Of(b.Store()).StartOver(t.Context()))
 		time.Sleep(exchange) // the slave looks at its empty log
 		a.machine.SetFault(b.machine, memnet.Fault{})
 		b.follows(a)

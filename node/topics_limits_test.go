@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	workqueue "github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/long"
@@ -379,11 +380,11 @@ func TestLimitedTopicNeedsNoSyncAndNoAllocation(t *testing.T) {
 	bubble.RunAlone(t, func(t *testing.T) { // no periodic sync is due while the clock stands still
 		m := newMember(t, "a", withoutChecks).open()
 		m.createsIdle(node.Topic{Name: topic, Queues: 2, MaxMessages: 100})
-		durable := m.Store().Replica().Ends().Durable
+		durable := parts.Of(m.Store()).Ends().Durable
 		m.put(0, "limited", 300)
 		m.changeTopic(topic, func(t *node.Topic) { t.MaxMessages = 200 })
 		synctest.Wait()
-		if now := m.Store().Replica().Ends().Durable; now != durable {
+		if now := parts.Of(m.Store()).Ends().Durable; now != durable {
 			t.Errorf("the log was synced from %d to %d", durable, now)
 		}
 		var batch getmessage.Batch

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/recovery"
 	"github.com/warmlog/warmlog/message"
 )
@@ -56,18 +57,18 @@ type LogSide struct {
 // part in its middle or at its end.
 func Diff(ctx context.Context, a, b string, progress func(warmlog.Progress)) (*LogDiff, error) {
 	d := &LogDiff{Offset: -1, To: math.MaxInt64}
-	var stores [2]warmlog.Replica
+	var stores [2]*warmlog.Store
 	for i, dir := range []string{a, b} {
 		s, err := openToRead(ctx, dir, warmlog.Options{Events: warmlog.Events{Progress: progress}})
 		if err != nil {
 			return nil, err
 		}
 		defer s.Close()
-		stores[i] = s.Replica()
+		stores[i] = s
 	}
 	// Usually the leader is the first store. It is examined last, so that it has all records of its follower.
 	for i, s := range slices.Backward(stores[:]) {
-		ends := s.Ends()
+		ends := parts.Of(s).Ends()
 		if ends.Failed != nil {
 			return nil, ends.Failed
 		}
@@ -94,7 +95,7 @@ func Diff(ctx context.Context, a, b string, progress func(warmlog.Progress)) (*L
 	case one.Max != other.Max:
 		d.Relation = Prefix
 	default:
-		if err := errors.Join(checkCompared(ctx, stores[0].Store), checkCompared(ctx, stores[1].Store)); err != nil {
+		if err := errors.Join(checkCompared(ctx, stores[0]), checkCompared(ctx, stores[1])); err != nil {
 			return nil, err
 		}
 		d.Relation = Identical
@@ -114,7 +115,7 @@ func checkCompared(ctx context.Context, s *warmlog.Store) error {
 }
 
 // firstDifference returns the first physical offset at which two logs differ, or to or more if they do not.
-func firstDifference(ctx context.Context, stores [2]warmlog.Replica, from, to int64, progress func(warmlog.Progress)) (int64, error) {
+func firstDifference(ctx context.Context, stores [2]*warmlog.Store, from, to int64, progress func(warmlog.Progress)) (int64, error) {
 	const block = 1 << 20
 	bufs := [2][]byte{make([]byte, block), make([]byte, block)}
 	for off := from; off < to; {
@@ -147,26 +148,26 @@ func firstDifference(ctx context.Context, stores [2]warmlog.Replica, from, to in
 }
 
 // readBoth reads up to n bytes of both logs at the same time, and returns the number of bytes that it has read of both.
-func readBoth(stores [2]warmlog.Replica, bufs [2][]byte, off, n int64) (int, error) {
+func readBoth(stores [2]*warmlog.Store, bufs [2][]byte, off, n int64) (int, error) {
 	var read [2]int
 	var errs [2]error
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		read[1], errs[1] = stores[1].ReadRaw(off, bufs[1][:n])
+		read[1], errs[1] = parts.Of(stores[1]).ReadRaw(off, bufs[1][:n])
 	}()
-	read[0], errs[0] = stores[0].ReadRaw(off, bufs[0][:n])
+	read[0], errs[0] = parts.Of(stores[0]).ReadRaw(off, bufs[0][:n])
 	<-done
 	return min(read[0], read[1]), errors.Join(errs[0], errs[1])
 }
 
 // describe sets the fields of a side that describe its byte at a physical offset.
-func (side *LogSide) describe(ctx context.Context, s warmlog.Replica, off int64) error {
+func (side *LogSide) describe(ctx context.Context, s *warmlog.Store, off int64) error {
 	b := make([]byte, 1)
-	if _, err := s.ReadRaw(off, b); err != nil {
+	if _, err := parts.Of(s).ReadRaw(off, b); err != nil {
 		return err
 	}
-	place := inLog(s.Store, off, nil)
+	place := inLog(s, off, nil)
 	side.File, side.At, side.Byte = place.File, place.Offset, b[0]
 	// Begin at the segment: no other position is known to be the beginning of a record.
 	for v, err := range s.Records(ctx, off-place.Offset) {

@@ -98,7 +98,7 @@ func Inspect(ctx context.Context, s *warmlog.Store) (*Info, error) {
 		return nil, err
 	}
 	paths := parts.Of(s).Paths
-	s.Replica().Ends() // finds what another process has written since Open
+	parts.Of(s).Ends() // finds what another process has written since Open
 	names := s.Queues()
 	i := &Info{Dir: s.Dir(), SegmentSize: s.SegmentSize(), QueueFileSize: consumequeue.FindFileSize(paths.ConsumeQueue(), names),
 		Queues: []QueueInfo{}, Index: []IndexFile{}, Groups: []GroupInfo{}, Notes: append([]string{}, s.Notes()...)}

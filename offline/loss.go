@@ -20,7 +20,7 @@ func openToRead(ctx context.Context, dir string, o warmlog.Options) (*warmlog.St
 	if err != nil {
 		return nil, err
 	}
-	if err := s.Replica().IgnoreWatermark(ctx); err != nil {
+	if err := parts.Of(s).IgnoreWatermark(ctx); err != nil {
 		_ = s.Close() // it has written nothing
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/fixtures"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/offline"
@@ -146,9 +147,9 @@ func TestVerifyAcceptsALogThatBeginsLate(t *testing.T) {
 	slave := storetest.Create(t, t.TempDir(), warmlog.Options{SegmentSize: 1 << 14, Role: getmessage.Slave})
 	buf := make([]byte, master.SegmentSize())
 	for off := begin; off < end; {
-		n, err := master.Replica().ReadRaw(off, buf)
+		n, err := parts.Of(master).ReadRaw(off, buf)
 		must(t, err)
-		must(t, slave.Replica().AppendRaw(t.Context(), off, buf[:n]))
+		must(t, parts.Of(slave).AppendRaw(t.Context(), off, buf[:n]))
 		off += int64(n)
 	}
 	for _, s := range []*warmlog.Store{master, slave} {

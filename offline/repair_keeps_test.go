@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
@@ -167,7 +168,7 @@ func contents(t *testing.T, v varied, role getmessage.Role) (all map[string]stri
 	ctx := t.Context()
 	s := storetest.Create(t, string(v.Store), variedOptions(role))
 	begin, end := s.Bounds()
-	all, written = map[string]string{"log": fmt.Sprint(begin, end)}, s.Replica().Ends().Written
+	all, written = map[string]string{"log": fmt.Sprint(begin, end)}, parts.Of(s).Ends().Written
 	all["tombstones"] = fmt.Sprint(s.Deletions())
 	for _, topic := range append(slices.Collect(maps.Keys(v.places)), "deleted") {
 		offsets, _ := storetest.Messages(t, s, topic, 0)
@@ -293,14 +294,14 @@ func TestRepairKeepsTheEvidenceOfTheCheckpoint(t *testing.T) {
 		return func(t *testing.T, v varied) {
 			s := storetest.Create(t, string(v.Store), variedOptions(getmessage.Slave))
 			_, end := s.Bounds()
-			must(t, s.Replica().SetVisibleLimit(end))
+			must(t, parts.Of(s).SetVisibleLimit(end))
 			for off := range int64(3) {
 				record := message.AppendRecord(nil, storetest.Message("last", 0, 10+off, 100), storetest.Host, false)
-				pos := s.Replica().Ends().Written
+				pos := parts.Of(s).Ends().Written
 				message.Stamp(record, 10+off, pos, v.places["last"][9].StoreTimestamp, false)
-				must(t, s.Replica().AppendRaw(t.Context(), pos, record))
+				must(t, parts.Of(s).AppendRaw(t.Context(), pos, record))
 			}
-			second := (end + s.Replica().Ends().Written) / 2
+			second := (end + parts.Of(s).Ends().Written) / 2
 			must(t, s.Close())
 			if corrupt {
 				segment := filepath.Join(v.CommitLog(), layout.FileName(second-second%variedSegment))

@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/archived"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/parts"
 )
@@ -173,15 +174,15 @@ func continueLog(
 		return err
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
-	var numbering []warmlog.QueueStart
+	var numbering []consumequeue.Start
 	for _, name := range root.Names() {
 		if next := root.Queues[name].Next; next > 0 {
-			numbering = append(numbering, warmlog.QueueStart{Topic: name.Topic, QueueID: name.ID, Offset: next})
+			numbering = append(numbering, consumequeue.Start{Topic: name.Topic, QueueID: name.ID, Offset: next})
 		}
 	}
 	head := root.Head
 	head.End, head.Cut = (root.End+root.SegmentSize-1)/root.SegmentSize*root.SegmentSize, root.End
-	if err := store.Replica().AdoptNumbering(ctx, head.End, numbering); err != nil {
+	if err := parts.Of(store).AdoptNumbering(ctx, head.End, numbering); err != nil {
 		return err
 	}
 	if err := parts.Of(store).Archive.Join(origin); err != nil {

@@ -141,7 +141,7 @@ type verifier struct {
 
 // log reads the log from its beginning to its end.
 func (v *verifier) log(ctx context.Context, progress func(warmlog.Progress)) error {
-	v.store.Replica().Ends() // finds what another process has written since Open
+	parts.Of(v.store).Ends() // finds what another process has written since Open
 	begin, end := v.store.Bounds()
 	v.end = end
 	v.result.Segments, v.result.Bytes = len(v.store.Segments()), end-begin

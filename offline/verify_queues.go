@@ -162,7 +162,7 @@ func (v *verifier) isOutdated(mismatch *message.CorruptionError) bool {
 			return true
 		}
 	}
-	v.store.Replica().Ends() // finds the deletions of another process
+	parts.Of(v.store).Ends() // finds the deletions of another process
 	name := consumequeue.Named{Topic: v.comparing.queue.Topic(), ID: v.comparing.queue.ID()}
 	if parts.Of(v.store).Queues.DeletedBelow(name.Topic, name.ID) > v.deleted[name] {
 		return true

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/cespare/xxhash/v2"
-
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/memlease"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/replication"
@@ -159,7 +159,7 @@ func TestAbandonedDeletionOfExpiredMessagesIsTakenBack(t *testing.T) {
 			for _, m := range g.members {
 				if m == b || !c.keepsLog {
 					must(t, m.store.SetRetention(warmlog.Retention{MaxBytes: 1}))
-					g.await("a log that begins later", func() bool { return m.store.Replica().Ends().Min == size })
+					g.await("a log that begins later", func() bool { return parts.Of(m.store).Ends().Min == size })
 				}
 			}
 			a.deleteAlone(1)
@@ -188,7 +188,7 @@ func TestSlavesGetADeletionInAdvanceAtTheEndOfTheNewMaster(t *testing.T) {
 		c.setLeaseFault(memlease.Fault{Late: time.Hour})
 		inAdvance := []warmlog.Deletion{{Topic: replies, Position: a.node.Status().Written + 10_000}}
 		a.kill()
-		must(t, b.store.Replica().ApplyDeletions(inAdvance))
+		must(t, parts.Of(b.store).ApplyDeletions(inAdvance))
 		storetest.Append(t, g.converge(b, c).store, replies, 0, 0, 2)
 		a.connect()
 		a.start()
@@ -228,7 +228,7 @@ func TestSlaveAdoptsTheAnnouncementOfAnEarlierBroker(t *testing.T) {
 		slave := start(t, t.TempDir(), through(p, "slave"))
 		caughtUp(t, slave, master)
 		end := master.node.Status().Written
-		must(t, slave.store.Replica().ApplyDeletions([]warmlog.Deletion{{Topic: replies, Position: end}}))
+		must(t, parts.Of(slave.store).ApplyDeletions([]warmlog.Deletion{{Topic: replies, Position: end}}))
 		slave.stop()
 		slave = start(t, slave.dir, through(p, "slave"))
 		for _, c := range []struct{ epoch, want int64 }{{master.node.Epoch() - 1, 0}, {master.node.Epoch(), 5}} {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
@@ -56,9 +57,9 @@ func TestAppendWaitsForSlave(t *testing.T) {
 
 		slave.stop()
 		_, _ = master.appendUntil(few)
-		before := master.store.Replica().Ends().Written
+		before := parts.Of(master.store).Ends().Written
 		_, err := master.store.Append(context.Background(), storetest.Message("acks", 0, 0, 10))
-		if err == nil || master.store.Replica().Ends().Written > before {
+		if err == nil || parts.Of(master.store).Ends().Written > before {
 			t.Errorf("an append without a slave: %v", err)
 		}
 
@@ -83,7 +84,7 @@ func TestAckFlushedWaitsForDisk(t *testing.T) {
 	awaitReady(t, master)
 	slave := start(t, t.TempDir(), slaveOf(master, "slave"))
 	at, _ := master.appendUntil(heldBy(1))
-	if got := slave.store.Replica().Ends().Durable; got < at.PhysicalOffset+int64(at.Size) {
+	if got := parts.Of(slave.store).Ends().Durable; got < at.PhysicalOffset+int64(at.Size) {
 		t.Errorf("acknowledged up to %d, on the slave's disk up to %d", at.PhysicalOffset+int64(at.Size), got)
 	}
 }
@@ -113,12 +114,12 @@ func TestSlaveServesUpToHighWatermark(t *testing.T) {
 	must(t, err)
 	slave := start(t, t.TempDir(), slaveOf(master, "slave"))
 	caughtUp(t, slave, master)
-	shown := master.store.Replica().Ends().Visible
-	must(t, master.store.Replica().SetVisibleLimit(shown)) // as after a sync that does not end
+	shown := parts.Of(master.store).Ends().Visible
+	must(t, parts.Of(master.store).SetVisibleLimit(shown)) // as after a sync that does not end
 	master.fill(2100, 30)
 	caughtUp(t, slave, master)
 	must(t, slave.store.Dispatch(ctx))
-	if got := slave.store.Replica().Ends().Visible; got != shown {
+	if got := parts.Of(slave.store).Ends().Visible; got != shown {
 		t.Errorf("the slave shows the log up to %d, its master up to %d", got, shown)
 	}
 	for _, row := range []struct {
@@ -138,7 +139,7 @@ func TestSlaveServesUpToHighWatermark(t *testing.T) {
 	req := &getmessage.Request{Topic: "orders", Offset: end}
 	woken := make(chan getmessage.Woken, 1)
 	slave.store.Register(req, time.Time{}, func(w getmessage.Woken) { woken <- w })
-	must(t, master.store.Replica().SetVisibleLimit(math.MaxInt64))
+	must(t, parts.Of(master.store).SetVisibleLimit(math.MaxInt64))
 	if w := waitfor.Receive(t, "the wake-up", woken); w.Cause != getmessage.Arrived {
 		t.Errorf("a long poll at the slave ends with %v", w.Cause)
 	}
@@ -152,7 +153,7 @@ func TestAcknowledgedMessageIsVisible(t *testing.T) {
 	master.appendUntil(heldBy(1))
 	time.AfterFunc(100*time.Millisecond, master.node.BlockWatermark())
 	master.appendUntil(heldBy(1))
-	if ends := master.store.Replica().Ends(); ends.Visible != ends.Written {
+	if ends := parts.Of(master.store).Ends(); ends.Visible != ends.Written {
 		t.Errorf("the log is acknowledged up to %d, and visible up to %d", ends.Written, ends.Visible)
 	}
 }

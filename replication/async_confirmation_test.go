@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -25,8 +26,8 @@ type callback struct {
 // appendAsync begins an append whose result goes to a channel, which must have room for it.
 func (m *machine) appendAsync(size int, d warmlog.Durability, results chan<- callback) {
 	began, store := time.Now(), m.store
-	store.AppendAsync(storetest.Message("unread", 0, 0, size), d, func(at warmlog.Appended, err error) {
-		results <- callback{outcome{at, err}, time.Since(began), store.Replica().Ends().Visible}
+	parts.Of(store).AppendAsync(storetest.Message("unread", 0, 0, size), d == warmlog.Flushed, func(at parts.Appended, err error) {
+		results <- callback{outcome{warmlog.Appended(at), err}, time.Since(began), parts.Of(store).Ends().Visible}
 	})
 }
 

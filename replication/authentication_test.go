@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication/internal/secret"
@@ -137,7 +138,7 @@ func TestSlaveWithoutLogIsNotInSync(t *testing.T) {
 	}
 	n = startNode(t, store, Options{Listen: "127.0.0.1:0", Acks: 1})
 	waitfor.Call(t, "a ready master", n.Ready)
-	end := store.Replica().Ends().Written
+	end := parts.Of(store).Ends().Written
 	for _, row := range []struct {
 		name string
 		has  int64 // end of its log, as it claims
@@ -145,11 +146,11 @@ func TestSlaveWithoutLogIsNotInSync(t *testing.T) {
 	}{
 		{"no proof", end, func(l *link, _ []byte) error { return l.send(ack{written: end, flushed: end}.frame()) }},
 		{"proof of another log", end, func(l *link, nonce []byte) error {
-			proof, err := (&logRange{To: end - 1}).mac(store.Replica(), nonce)
+			proof, err := (&logRange{To: end - 1}).mac(parts.Of(store), nonce)
 			return errors.Join(err, l.sendProof(proof), l.send(ack{written: end, flushed: end}.frame()))
 		}},
 		{"more than was sent", 0, func(l *link, nonce []byte) error {
-			proof, err := new(logRange).mac(store.Replica(), nonce)
+			proof, err := new(logRange).mac(parts.Of(store), nonce)
 			return errors.Join(err, l.sendProof(proof), l.send(ack{written: 0, flushed: 0}.frame()), l.send(ack{written: end + 1, flushed: end + 1}.frame()))
 		}},
 	} {

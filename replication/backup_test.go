@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -54,7 +55,7 @@ func (g *group) outgrow() {
 	running := slices.DeleteFunc(slices.Clone(g.members), func(m *machine) bool { return m.node == nil })
 	master := g.converge(running...)
 	size := master.store.SegmentSize()
-	for master.store.Replica().Ends().Written < 2*size+size/2 {
+	for parts.Of(master.store).Ends().Written < 2*size+size/2 {
 		_, err := master.store.Append(g.t.Context(), storetest.Message("padding", 0, 0, int(size/2-1000)))
 		must(g.t, err)
 	}
@@ -62,7 +63,7 @@ func (g *group) outgrow() {
 	g.ledger.forget(0)
 	for _, m := range running {
 		m.limit(warmlog.Retention{MaxBytes: 1})
-		g.await("a log that begins later", func() bool { return m.store.Replica().Ends().Min >= 2*size })
+		g.await("a log that begins later", func() bool { return parts.Of(m.store).Ends().Min >= 2*size })
 	}
 }
 
@@ -110,7 +111,7 @@ func TestRestoredMasterAdmitsASlaveBelowItsOldestSegment(t *testing.T) {
 			end := slave.node.Status().Written
 			slave.stop()
 			g.outgrow()
-			if begin := master.store.Replica().Ends().Min; begin <= end {
+			if begin := parts.Of(master.store).Ends().Min; begin <= end {
 				t.Fatalf("the log of the slave ends at %d, and that of the master begins at %d", end, begin)
 			}
 			backup := backUp(t, master.store)
@@ -159,7 +160,7 @@ func TestBackupThatEndsAtTheOldestSegmentIsRestored(t *testing.T) {
 			master.expire()
 			caughtUp(t, slave, master.end)
 			backups := []string{backUp(t, slave.store), backUp(t, slave.store)}
-			if end, begin := slave.node.Status().Written, master.store.Replica().Ends().Min; end != begin {
+			if end, begin := slave.node.Status().Written, parts.Of(master.store).Ends().Min; end != begin {
 				t.Fatalf("the backup ends at %d, and the log begins at %d", end, begin)
 			}
 			slave.stop()

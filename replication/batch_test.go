@@ -8,6 +8,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
@@ -21,7 +22,7 @@ func partOfBatch(t *testing.T, o replication.Options) (master, slave *end, begin
 	master = startForBatch(t, t.TempDir(), o)
 	awaitReady(t, master)
 	storetest.Append(t, master.store, "orders", 0, 0, 10)
-	begin = master.store.Replica().Ends().Written
+	begin = parts.Of(master.store).Ends().Written
 	var batch []*message.Message
 	for off := range int64(60) {
 		batch = append(batch, storetest.Message("orders", 0, 10+off, 10_000))

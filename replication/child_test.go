@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
@@ -97,7 +98,7 @@ func TestNode(t *testing.T) {
 			tell("S")
 		case "quiet":
 			n.quiet()
-			tell("Q %d", n.store.Replica().Ends().Written)
+			tell("Q %d", parts.Of(n.store).Ends().Written)
 		case "status":
 			text, err := json.Marshal(nodeStatus{n.node.Status(), n.node.AcceptedFrom()})
 			must(t, err)
@@ -145,8 +146,8 @@ func (n *node) lead() {
 // sees reports each change of the high watermark.
 func (n *node) sees() {
 	to := int64(-1)
-	for n.store.Replica().Await(context.Background(), func() bool { return n.store.Replica().Ends().Visible != to }) == nil {
-		to = n.store.Replica().Ends().Visible
+	for parts.Of(n.store).Await(context.Background(), func() bool { return parts.Of(n.store).Ends().Visible != to }) == nil {
+		to = parts.Of(n.store).Ends().Visible
 		n.tell("V %d", to)
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -38,7 +39,7 @@ var appendWays = map[string]func(*testing.T, *warmlog.Store, *message.Message) o
 	},
 	"AppendAsync": func(_ *testing.T, s *warmlog.Store, m *message.Message) outcome {
 		done := make(chan outcome, 1)
-		s.AppendAsync(m, warmlog.StoreDefault, func(at warmlog.Appended, err error) { done <- outcome{at, err} })
+		parts.Of(s).AppendAsync(m, false, func(at parts.Appended, err error) { done <- outcome{warmlog.Appended(at), err} })
 		return <-done
 	},
 }
@@ -49,7 +50,7 @@ func anyMessage() *message.Message { return storetest.Message("unread", 0, 0, 10
 // refusesAppends checks that each way to append fails with all the wanted errors, and writes nothing.
 func refusesAppends(t *testing.T, s *warmlog.Store, wanted ...error) {
 	t.Helper()
-	before := s.Replica().Ends().Written
+	before := parts.Of(s).Ends().Written
 	for name, appendOne := range appendWays {
 		got := appendOne(t, s, anyMessage())
 		for _, want := range wanted {
@@ -58,7 +59,7 @@ func refusesAppends(t *testing.T, s *warmlog.Store, wanted ...error) {
 			}
 		}
 	}
-	if after := s.Replica().Ends().Written; after != before {
+	if after := parts.Of(s).Ends().Written; after != before {
 		t.Fatalf("the log has grown from %d to %d", before, after)
 	}
 }
@@ -146,7 +147,7 @@ func TestCloseEndsAppendsThatWaitForSlaves(t *testing.T) {
 	start(t, t.TempDir(), follow)
 	waitfor.Call(t, "a slave", master.node.WaitForSlaves)
 	storetest.Append(t, master.store, "orders", 0, 0, 5)
-	written := func() int64 { return master.store.Replica().Ends().Written }
+	written := func() int64 { return parts.Of(master.store).Ends().Written }
 	acknowledged := written()
 
 	silent.Store(true)
@@ -164,7 +165,7 @@ func TestCloseEndsAppendsThatWaitForSlaves(t *testing.T) {
 			t.Errorf("%+v, %v", got.at, got.err)
 		}
 	}
-	ends := master.store.Replica().Ends()
+	ends := parts.Of(master.store).Ends()
 	if ends.Visible != acknowledged {
 		t.Errorf("the log is acknowledged up to %d, and visible up to %d", acknowledged, ends.Visible)
 	}
@@ -172,11 +173,11 @@ func TestCloseEndsAppendsThatWaitForSlaves(t *testing.T) {
 	master.stop()
 	again := start(t, master.dir, masterOptions(o))
 	awaitReady(t, again)
-	if got := again.store.Replica().Ends().Visible; got != acknowledged {
+	if got := parts.Of(again.store).Ends().Visible; got != acknowledged {
 		t.Errorf("the log is visible up to %d after a restart, and was acknowledged up to %d", got, acknowledged)
 	}
 	must(t, again.node.SetAcks(t.Context(), 0))
-	if got := again.store.Replica().Ends().Visible; got != ends.Written {
+	if got := parts.Of(again.store).Ends().Visible; got != ends.Written {
 		t.Errorf("without Acks the log is visible up to %d, and was written up to %d", got, ends.Written)
 	}
 }
@@ -186,7 +187,7 @@ func TestCloseAcknowledgesNoInvisibleMessage(t *testing.T) {
 	t.Parallel()
 	master, _ := startAcknowledgingPair(t)
 	storetest.Append(t, master.store, "orders", 0, 0, 1)
-	before := master.store.Replica().Ends().Written
+	before := parts.Of(master.store).Ends().Written
 	unblock := master.node.BlockWatermark()
 	defer unblock()
 	done := make(chan outcome, 1)
@@ -219,7 +220,7 @@ func appendDuring(t *testing.T, s *warmlog.Store, change func() error) []outcome
 			}
 		})
 	}
-	waitfor.AtLeast(t, "the end of the log", 5000, func() int64 { return s.Replica().Ends().Written })
+	waitfor.AtLeast(t, "the end of the log", 5000, func() int64 { return parts.Of(s).Ends().Written })
 	err := change()
 	changed.Store(true)
 	waitfor.Return(t, "the producers", producers.Wait)
@@ -231,8 +232,8 @@ func TestAppendsDuringCloseKeepTheirPromise(t *testing.T) {
 	t.Parallel()
 	master, slave := startAcknowledgingPair(t)
 	all := appendDuring(t, master.store, master.node.Close)
-	visible := master.store.Replica().Ends().Visible
-	copied := slave.store.Replica().Ends().Written
+	visible := parts.Of(master.store).Ends().Visible
+	copied := parts.Of(slave.store).Ends().Written
 	for _, got := range all {
 		switch {
 		case got.err != nil && !errors.Is(got.err, replication.ErrClosed):
@@ -259,7 +260,7 @@ func TestMasterWithoutAcksContinuesDuringClose(t *testing.T) {
 	awaitReady(t, master)
 	start(t, t.TempDir(), slaveOf(master, "slave"))
 	all := appendDuring(t, master.store, master.node.Close)
-	visible := master.store.Replica().Ends().Visible
+	visible := parts.Of(master.store).Ends().Visible
 	for _, got := range all {
 		if got.err != nil || got.end() > visible {
 			t.Fatalf("%+v, %v; the log is visible up to %d", got.at, got.err, visible)
@@ -328,7 +329,7 @@ func TestStartHidesNoAcknowledgedMessage(t *testing.T) {
 		node, err = replication.Start(store, masterOptions(replication.Options{Acks: 1}))
 		return err
 	})
-	visible := store.Replica().Ends().Visible
+	visible := parts.Of(store).Ends().Visible
 	must(t, node.Close())
 	for _, got := range all {
 		if got.at.Size > 0 && (got.err != nil || got.end() > visible) {

@@ -7,7 +7,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/repair"
 )
 
@@ -23,7 +23,7 @@ const comparedBytes = 8 << 20
 
 // mac returns a MAC of the range in a log. A slave proves with it that it has the log before the offset where it continues.
 // The key is then the nonce of its master, so that a recorded proof is worthless.
-func (r *logRange) mac(log warmlog.Replica, key []byte) ([]byte, error) {
+func (r *logRange) mac(log *parts.Parts, key []byte) ([]byte, error) {
 	if r.From < 0 {
 		return nil, fmt.Errorf("%w: the log cannot be compared from %d on", ErrWire, r.From)
 	}
@@ -44,7 +44,7 @@ func (r *logRange) mac(log warmlog.Replica, key []byte) ([]byte, error) {
 }
 
 // compare returns ErrDiverged if the range of a log has another MAC.
-func (r *logRange) compare(log warmlog.Replica) error {
+func (r *logRange) compare(log *parts.Parts) error {
 	mac, err := r.mac(log, nil)
 	if err == nil && r.From < r.To && !hmac.Equal(mac, r.MAC) {
 		err = fmt.Errorf("%w between %d and %d", ErrDiverged, r.From, r.To)
@@ -140,7 +140,7 @@ func (s *server) compareBytes(ctx context.Context, theirs []byte) error {
 
 // suspectCompared has the compared range examined, after a node that cannot compare bytes has refused it.
 func (s *server) suspectCompared() {
-	same, size := s.same.Load(), s.n.log.SegmentSize()
+	same, size := s.same.Load(), s.n.store.SegmentSize()
 	if same == nil || s.proven || s.version >= repairVersion {
 		return
 	}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/memlease"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -27,15 +29,15 @@ const (
 	moment = 20 * latency
 )
 
-// confirmedWays are appendWays and Replica.Submit.
+// confirmedWays are appendWays and Submit.
 var confirmedWays = func() map[string]func(*testing.T, *warmlog.Store, *message.Message) outcome {
 	ways := maps.Clone(appendWays)
 	ways["Submit"] = func(t *testing.T, s *warmlog.Store, m *message.Message) outcome {
-		all, wait, err := s.Replica().Submit(t.Context(), s.Replica().Term(), warmlog.Ordinary, m)
+		all, wait, err := parts.Of(s).Submit(t.Context(), work.Class{}, s.Replica().Term(), m)
 		if err != nil {
 			return outcome{err: err}
 		}
-		return outcome{all[0], wait(t.Context())}
+		return outcome{warmlog.Appended(all[0]), wait(t.Context(), work.Class{})}
 	}
 	return ways
 }()
@@ -177,12 +179,12 @@ func TestLaterEpochConfirmsNoEarlierAppend(t *testing.T) {
 		late, results := make(chan struct{}), make(chan error, 10)
 		resume := sync.OnceFunc(func() { close(late) })
 		defer resume()
-		first.store.AppendAsync(anyMessage(), warmlog.StoreDefault, func(warmlog.Appended, error) { <-late })
+		parts.Of(first.store).AppendAsync(anyMessage(), false, func(parts.Appended, error) { <-late })
 		time.Sleep(moment)
 		first.cut(second)
 		second.kill()
 		for range cap(results) {
-			first.store.AppendAsync(anyMessage(), warmlog.StoreDefault, func(_ warmlog.Appended, err error) {
+			parts.Of(first.store).AppendAsync(anyMessage(), false, func(_ parts.Appended, err error) {
 				results <- err
 			})
 		}
@@ -334,11 +336,11 @@ func TestConcurrentAppendsReturnAsSoonAsTheyAreConfirmed(t *testing.T) {
 				if got.err != nil || took > moment || way != "Submit" && got.at.Replicas != len(slaves) {
 					t.Errorf("%s after %v: %+v, %v", way, took, got.at, got.err)
 				}
-				if visible := master.store.Replica().Ends().Visible; visible < got.end() {
+				if visible := parts.Of(master.store).Ends().Visible; visible < got.end() {
 					t.Errorf("%s is acknowledged up to %d, and visible up to %d", way, got.end(), visible)
 				}
 				for _, s := range slaves {
-					has := s.store.Replica().Ends()
+					has := parts.Of(s.store).Ends()
 					isSynced := c.ackFlushed || c.durability == warmlog.Flushed
 					if has.Written < got.end() || isSynced && has.Durable < got.end() {
 						t.Errorf("%s is acknowledged up to %d, and %s has %+v", way, got.end(), s.name, has)

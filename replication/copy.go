@@ -277,7 +277,7 @@ func (c *copier) append(ctx context.Context, off int64, b []byte) error {
 	if off != c.next {
 		return fmt.Errorf("%w: received bytes for %d, the log continues at %d", commitlog.ErrDiscontinuous, off, c.next)
 	}
-	if n := commitlog.LongBlank(off, b, c.n.log.SegmentSize()); n > 0 && len(b) == message.BlankSize && len(c.partial) == 0 {
+	if n := commitlog.LongBlank(off, b, c.n.store.SegmentSize()); n > 0 && len(b) == message.BlankSize && len(c.partial) == 0 {
 		c.next += n
 		return c.writeOrFree(ctx, off, b)
 	}
@@ -287,7 +287,7 @@ func (c *copier) append(ctx context.Context, off int64, b []byte) error {
 		b = c.partial
 	}
 	begin := c.next - int64(len(b))
-	whole := commitlog.CompleteRaw(begin, b, c.n.log.SegmentSize())
+	whole := commitlog.CompleteRaw(begin, b, c.n.store.SegmentSize())
 	if whole > 0 {
 		if err := c.writeOrFree(ctx, begin, b[:whole]); err != nil {
 			return err

@@ -36,7 +36,7 @@ func (f *feed) check(ctx context.Context, to int64) (*corrupt.Range, error) {
 
 // sendCorrupt sends the corrupt range with which the log continues, and the high watermark.
 func (f *feed) sendCorrupt(ctx context.Context, found corrupt.Range, visible int64) error {
-	if err := f.link.sendDeletions(f.n.log.Deletions(), found.From+1, found.To); err != nil { // their records are lost
+	if err := f.link.sendDeletions(f.n.store.Deletions(), found.From+1, found.To); err != nil { // their records are lost
 		return err
 	}
 	found, b, err := f.n.repairs.store.Export(ctx, found)
@@ -65,7 +65,7 @@ func (c *copier) corrupt(ctx context.Context, b []byte) error {
 	if err != nil {
 		return err
 	}
-	size := c.n.log.SegmentSize()
+	size := c.n.store.SegmentSize()
 	c.collected = append(c.collected, part.Bytes...)
 	if len(c.partial) > 0 || int64(len(c.collected)) > size-c.next%size {
 		return fmt.Errorf("%w: %d corrupt bytes for %d", ErrWire, len(c.collected), c.next)

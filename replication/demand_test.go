@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
@@ -55,7 +56,7 @@ func TestEmptyNodeCopiesWhatItsLimitsKeep(t *testing.T) {
 				empty.retention, empty.clockAhead, g.deduplication.Window = row.limits, row.clockAhead, row.window
 				empty.start()
 				g.converge(master, slave)
-				if begin := empty.store.Replica().Ends().Min; begin != row.first*groupSegment {
+				if begin := parts.Of(empty.store).Ends().Min; begin != row.first*groupSegment {
 					t.Errorf("the log begins at %d, want segment %d", begin, row.first)
 				}
 				if begin := empty.retain(); begin != row.first*groupSegment && row.isExact {

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
@@ -39,7 +40,7 @@ func lose(t testing.TB, dir string, n int) {
 		must(t, err)
 		at = append(at, v.PhysicalOffset())
 	}
-	must(t, s.Replica().Truncate(context.Background(), at[len(at)-n]))
+	must(t, parts.Of(s).Truncate(context.Background(), at[len(at)-n]))
 	must(t, s.Close())
 	must(t, os.RemoveAll(filepath.Join(dir, "warmlog", "quarantine")))
 }
@@ -83,12 +84,12 @@ func quarantined(t *testing.T, e *end) []string {
 func TestMasterCopiesLostEnd(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		master, slave, p := pair(t, "127.0.0.1:0")
-		dir, end := master.image(), master.store.Replica().Ends().Written
+		dir, end := master.image(), parts.Of(master.store).Ends().Written
 		master.stop()
 		lose(t, dir, 3)
 		master = restart(t, dir, slave.node.Address().String(), p)
 		awaitReady(t, master)
-		if got := master.store.Replica().Ends().Written; got != end {
+		if got := parts.Of(master.store).Ends().Written; got != end {
 			t.Fatalf("its log ends at %d instead of %d", got, end)
 		}
 		if at, hasEnded := master.node.EpochEnd(1); !hasEnded || at != end {
@@ -96,7 +97,7 @@ func TestMasterCopiesLostEnd(t *testing.T) {
 		}
 		master.fill(300, 30)
 		caughtUp(t, slave, master)
-		end = master.store.Replica().Ends().Written
+		end = parts.Of(master.store).Ends().Written
 		slave.stop()
 		master.stop()
 		sameLogs(t, master.dir, slave.dir, 0, end)
@@ -111,7 +112,7 @@ func TestMasterCopiesLostEnd(t *testing.T) {
 func TestSlaveWithMoreThanItsMasterIsNotTruncated(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		master, slave, p := pair(t, "")
-		dir, end := master.image(), master.store.Replica().Ends().Written
+		dir, end := master.image(), parts.Of(master.store).Ends().Written
 		master.stop()
 		lose(t, dir, 3)
 		master = start(t, dir, masterOptions(replication.Options{}))
@@ -119,7 +120,7 @@ func TestSlaveWithMoreThanItsMasterIsNotTruncated(t *testing.T) {
 		p.lead(master.node.Address().String(), always(faults{}))
 		until(t, slave, state("messages up to"))
 		until(t, master, says("messages up to"))
-		if got := slave.store.Replica().Ends().Written; got != end {
+		if got := parts.Of(slave.store).Ends().Written; got != end {
 			t.Errorf("the slave's log ends at %d instead of %d", got, end)
 		}
 	})
@@ -140,12 +141,12 @@ func TestMasterWithOldDiskCatchesUp(t *testing.T) {
 			must(t, master.store.DeleteQueue(context.Background(), "orders", 2))
 			master.fill(600, 2)
 			caughtUp(t, slave, master)
-			end := master.store.Replica().Ends().Written
+			end := parts.Of(master.store).Ends().Written
 			master.stop()
 
 			old := restart(t, dir, slave.node.Address().String(), p)
 			awaitReady(t, old)
-			if got := old.store.Replica().Ends().Written; got != end {
+			if got := parts.Of(old.store).Ends().Written; got != end {
 				t.Errorf("its log ends at %d instead of %d", got, end)
 			}
 			if got := old.store.Deletions(); len(got) != 1 {
@@ -168,7 +169,7 @@ func TestMasterWithOldDiskCatchesUp(t *testing.T) {
 func TestInterruptedCopyIsCompletedFirst(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		master, slave, p := pair(t, "127.0.0.1:0")
-		end := master.store.Replica().Ends().Written
+		end := parts.Of(master.store).Ends().Written
 		master.stop()
 		source := newProxy(t, slave.node.Address().String(), always(faults{down: at(90_000, stall)}))
 		dir := t.TempDir()
@@ -188,7 +189,7 @@ func TestInterruptedCopyIsCompletedFirst(t *testing.T) {
 		must(t, store.Close())
 		master = restart(t, dir, slave.node.Address().String(), p)
 		awaitReady(t, master)
-		if got := master.store.Replica().Ends().Written; got != end || master.node.Status().Incomplete != 0 {
+		if got := parts.Of(master.store).Ends().Written; got != end || master.node.Status().Incomplete != 0 {
 			t.Errorf("its log ends at %d instead of %d: %+v", got, end, master.node.Status())
 		}
 		caughtUp(t, slave, master)
@@ -199,7 +200,7 @@ func TestInterruptedCopyIsCompletedFirst(t *testing.T) {
 func TestMasterResumesCopyOfLostEnd(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		master, slave, p := pair(t, "")
-		end := master.store.Replica().Ends().Written
+		end := parts.Of(master.store).Ends().Written
 		master.stop()
 		slave.stop()
 		lose(t, master.dir, 200)
@@ -208,7 +209,7 @@ func TestMasterResumesCopyOfLostEnd(t *testing.T) {
 		source := newProxy(t, slave.node.Address().String(), once(faults{down: at(50_000, cut)}))
 		master = restart(t, master.dir, source.address(), p)
 		awaitReady(t, master)
-		if got := master.store.Replica().Ends().Written; got != end {
+		if got := parts.Of(master.store).Ends().Written; got != end {
 			t.Errorf("its log ends at %d instead of %d", got, end)
 		}
 	})
@@ -223,7 +224,7 @@ func TestAcceptedLossIsQuarantined(t *testing.T) {
 		lose(t, dir, 3)
 		master = start(t, dir, masterOptions(replication.Options{AcceptLoss: true, Replicas: []string{"127.0.0.1:1"}}))
 		awaitReady(t, master)
-		begin := master.store.Replica().Ends().Written
+		begin := parts.Of(master.store).Ends().Written
 		lost, err := os.ReadFile(filepath.Join(slave.dir, "commitlog", "00000000000000000000"))
 		must(t, err)
 		master.fill(297, 1)
@@ -231,7 +232,7 @@ func TestAcceptedLossIsQuarantined(t *testing.T) {
 		until(t, slave, func(s replication.Status) bool { return s.Epoch == 2 })
 		master.fill(298, 50)
 		caughtUp(t, slave, master)
-		end := master.store.Replica().Ends().Written
+		end := parts.Of(master.store).Ends().Written
 		slave.stop()
 		sameLogs(t, master.dir, slave.dir, 0, end)
 		names := quarantined(t, slave)
@@ -260,14 +261,14 @@ func TestDivergedLogsOfEqualLength(t *testing.T) {
 			_, err = other.store.Append(context.Background(), storetest.Message("ordres", 0, off, 100))
 			must(t, err)
 		}
-		end := other.store.Replica().Ends().Written
+		end := parts.Of(other.store).Ends().Written
 		other.stop()
 		b, err := os.ReadFile(filepath.Join(master.dir, "warmlog", "replication"))
 		must(t, err)
 		must(t, os.WriteFile(filepath.Join(other.dir, "warmlog", "replication"), b, 0o644))
 		slave := start(t, other.dir, slaveOf(master, "slave"))
 		until(t, slave, state("the logs differ"))
-		if got := slave.store.Replica().Ends().Written; got != end || master.store.Replica().Ends().Written != end {
+		if got := parts.Of(slave.store).Ends().Written; got != end || parts.Of(master.store).Ends().Written != end {
 			t.Errorf("the log ends at %d, it was %d", got, end)
 		}
 	})
@@ -286,15 +287,15 @@ func TestSlaveBelowMasterMinimumStartsOver(t *testing.T) {
 		master.fill(300, 1500)
 		_, err := master.store.Retain(context.Background())
 		must(t, err)
-		if master.store.Replica().Ends().Min <= 300*1000 {
-			t.Fatalf("the log begins at %d", master.store.Replica().Ends().Min)
+		if parts.Of(master.store).Ends().Min <= 300*1000 {
+			t.Fatalf("the log begins at %d", parts.Of(master.store).Ends().Min)
 		}
 		slave = start(t, slave.dir, slaveOf(master, "slave"))
 		caughtUp(t, slave, master)
-		if a, b := slave.store.Replica().Ends(), master.store.Replica().Ends(); a.Min != b.Min {
+		if a, b := parts.Of(slave.store).Ends(), parts.Of(master.store).Ends(); a.Min != b.Min {
 			t.Errorf("the slave's log begins at %d, the master's at %d", a.Min, b.Min)
 		}
-		ends := master.store.Replica().Ends()
+		ends := parts.Of(master.store).Ends()
 		slave.stop()
 		sameLogs(t, master.dir, slave.dir, ends.Min, ends.Written)
 	})

@@ -204,7 +204,7 @@ func (d *driver) publish() {
 	v := &view{Status: d.core.Status(), report: d.core.Report()}
 	d.current.Store(v)
 	// A store that could not be made a slave stays under the admission of a master.
-	if leads := v.Master || n.leading.Load() && n.log.Role() == getmessage.Master; n.leading.Swap(leads) != leads {
+	if leads := v.Master || n.leading.Load() && n.store.Role() == getmessage.Master; n.leading.Swap(leads) != leads {
 		n.changed.Changed()
 	}
 }

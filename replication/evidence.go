@@ -53,7 +53,7 @@ func migrateMount(st *core.State, paths layout.Store) {
 // writes while its file system stays mounted. The kernel reports that to the next sync, which may be that of the next
 // process.
 func storeDoubt(store *warmlog.Store, st *core.State) string {
-	log, found := store.Replica(), parts.Of(store)
+	log, found := parts.Of(store), parts.Of(store)
 	end := log.Ends().Written
 	switch {
 	case found.FormerEnd > end:

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 )
@@ -28,7 +29,7 @@ func startTrio(t *testing.T, ttl time.Duration, place func(a *machine)) (g *grou
 func (m *machine) loseTail(off int64) {
 	t := m.g.t
 	store := openWith(t, m.dir, m.storeOptions())
-	must(t, store.Replica().Truncate(t.Context(), off))
+	must(t, parts.Of(store).Truncate(t.Context(), off))
 	must(t, store.Close())
 }
 

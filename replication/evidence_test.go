@@ -92,23 +92,23 @@ func TestLogIsInDoubtIfRecoveryEndsItAtACorruptRecord(t *testing.T) {
 				master, at := storetest.Create(t, t.TempDir(), warmlog.Options{}), []int64{0}
 				for i := range int64(records) {
 					storetest.Append(t, master, "orders", 0, i, 1)
-					at = append(at, master.Replica().Ends().Written)
+					at = append(at, parts.Of(master).Ends().Written)
 				}
 				log := make([]byte, at[records])
-				_, err := master.Replica().ReadRaw(0, log)
+				_, err := parts.Of(master).ReadRaw(0, log)
 				storetest.Must(t, err)
 
 				o := warmlog.Options{Role: getmessage.Slave}
 				slave := storetest.Create(t, t.TempDir(), o)
-				storetest.Must(t, slave.Replica().SetVisibleLimit(at[c.visible]))
-				storetest.Must(t, slave.Replica().AppendRaw(t.Context(), 0, log))
+				storetest.Must(t, parts.Of(slave).SetVisibleLimit(at[c.visible]))
+				storetest.Must(t, parts.Of(slave).AppendRaw(t.Context(), 0, log))
 				if c.isClosed {
 					storetest.Must(t, slave.Close())
 				}
 				dir := storetest.CopyRunning(t, slave.Dir())
 				storetest.FlipInLog(t, dir, master.SegmentSize(), at[c.invalid]+100)
 				slave = storetest.Create(t, dir, o)
-				end, doubt := slave.Replica().Ends().Written, storeDoubt(slave, &core.State{})
+				end, doubt := parts.Of(slave).Ends().Written, storeDoubt(slave, &core.State{})
 				if end != at[c.invalid] || (doubt != "") != c.doubts {
 					t.Errorf("the log with the records at %v ends at %d, and the doubt is %q", at, end, doubt)
 				}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
@@ -14,7 +15,7 @@ func (m *machine) expireBeyond(off int64, topic string) {
 	t := m.g.t
 	t.Helper()
 	must(t, m.store.SetRetention(warmlog.Retention{MaxBytes: m.store.SegmentSize()}))
-	for count := int64(0); m.store.Replica().Ends().Min <= off; count++ {
+	for count := int64(0); parts.Of(m.store).Ends().Min <= off; count++ {
 		_, err := m.store.Append(t.Context(), storetest.Message(topic, 0, count, 200<<10))
 		must(t, errors.Join(err, m.store.Dispatch(t.Context())))
 		_, err = m.store.Retain(t.Context())
@@ -66,8 +67,8 @@ func TestFormerMasterFollowsAfterTheForkHasExpired(t *testing.T) {
 			}
 			storetest.Whole(t, former.store, "abandoned", 0, 0)
 			storetest.Sound(t, former.store)
-			ends := master.store.Replica().Ends()
-			if begin := former.store.Replica().Ends().Min; begin != ends.Min {
+			ends := parts.Of(master.store).Ends()
+			if begin := parts.Of(former.store).Ends().Min; begin != ends.Min {
 				t.Errorf("the log begins at %d, that of the master at %d", begin, ends.Min)
 			}
 			if len(storetest.Tree(t, layout.Store(former.dir).Quarantine())) == 0 {

@@ -29,7 +29,7 @@ func (m *machine) failSaves() (mend func()) {
 func (m *machine) failSyncs() {
 	m.g.t.Helper()
 	m.note("the log cannot be synced")
-	if ends := m.store.Replica().Ends(); ends.Durable == ends.Written {
+	if ends := parts.Of(m.store).Ends(); ends.Durable == ends.Written {
 		m.g.t.Fatalf("the log of %s is synced already", m.name)
 	}
 	must(m.g.t, parts.Of(m.store).Appender.Close())
@@ -210,7 +210,7 @@ func TestCloseRecordsOnlyASyncedLogAsClosed(t *testing.T) {
 			if fails {
 				slave.failSyncs()
 			}
-			err, ends := slave.node.Close(), slave.store.Replica().Ends()
+			err, ends := slave.node.Close(), parts.Of(slave.store).Ends()
 			isClosed, isSynced := slave.savedState().Boot == "", ends.Durable == ends.Written
 			if (err != nil) != fails || isClosed == fails || isSynced == fails {
 				t.Errorf("Close: %v; the log is recorded as closed: %v, and is synced: %v", err, isClosed, isSynced)
@@ -238,7 +238,7 @@ func TestSlaveSyncsBeforeItRecordsItsLogAsFlushed(t *testing.T) {
 		master.options.AckFlushed = true
 		master.start()
 		time.Sleep(400 * time.Millisecond) // the slave has connected, and no checkpoint has synced its log
-		if ends := slave.store.Replica().Ends(); ends.Durable != ends.Written {
+		if ends := parts.Of(slave.store).Ends(); ends.Durable != ends.Written {
 			t.Errorf("the slave saves its state while its log is synced up to %d of %d", ends.Durable, ends.Written)
 		}
 	})
@@ -293,7 +293,7 @@ func TestSlaveThatCannotSyncDoesNotRecordItsLogAsFlushed(t *testing.T) {
 		resume()
 		time.Sleep(defaultDeadAfter)
 		if slave.savedState().Flushed {
-			t.Errorf("the log is recorded as flushed: %+v", slave.store.Replica().Ends())
+			t.Errorf("the log is recorded as flushed: %+v", parts.Of(slave.store).Ends())
 		}
 	})
 }

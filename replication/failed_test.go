@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -28,14 +29,14 @@ func TestFailedLogEndsConnection(t *testing.T) {
 			}
 			until(t, master, follows)
 			master.fill(0, 30)
-			end := master.store.Replica().Ends().Written
+			end := parts.Of(master.store).Ends().Written
 			master.fill(30, 30)
 			caughtUp(t, slave, master)
 
 			index := layout.Store(slave.dir).Index()
 			must(t, os.RemoveAll(index))
 			must(t, os.WriteFile(index, nil, 0o600)) // Truncate fails at this file
-			if err := slave.store.Replica().Truncate(context.Background(), end); !errors.Is(err, warmlog.ErrFailed) {
+			if err := parts.Of(slave.store).Truncate(context.Background(), end); !errors.Is(err, warmlog.ErrFailed) {
 				t.Fatal(err)
 			}
 			until(t, slave, func(s replication.Status) bool {

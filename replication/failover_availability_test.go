@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/memlease"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
@@ -206,7 +207,7 @@ func (m *machine) breakDisk() {
 			must(m.g.t, err)
 		}
 	}
-	for n := int(size / 4); n > 0 && master.store.Replica().Ends().Written < segments*size; {
+	for n := int(size / 4); n > 0 && parts.Of(master.store).Ends().Written < segments*size; {
 		if err := master.send(n); errors.Is(err, replication.ErrNotHeld) {
 			return
 		} else if err != nil {
@@ -235,7 +236,7 @@ func TestGroupWithFullDisksHasLeader(t *testing.T) {
 		g := startGroup(t, o)
 		for _, m := range g.members {
 			m.fillDisk()
-			g.await("a full disk", func() bool { return m.store.Replica().Writable() != nil })
+			g.await("a full disk", func() bool { return parts.Of(m.store).Writable() != nil })
 		}
 		time.Sleep(defaultTTL)
 		leader, epoch := g.converge(g.members...), g.leases.Cluster().Epoch

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/memlease"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
@@ -35,7 +36,7 @@ var tailLosses = map[string]func(m *machine) (lose func()){
 		return func() { m.kill(); m.rollBack(snapshot) }
 	},
 	"power cut": func(m *machine) func() {
-		must(m.g.t, m.store.Replica().Flush(m.g.t.Context(), m.store.Replica().Ends().Written))
+		must(m.g.t, parts.Of(m.store).Flush(m.g.t.Context(), parts.Of(m.store).Ends().Written))
 		return m.cutPower
 	},
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -42,7 +43,7 @@ func TestLinkFaults(t *testing.T) {
 			master := start(t, t.TempDir(), masterOptions(replication.Options{DeadAfter: dead}))
 			awaitReady(t, master)
 			master.fill(0, 400)
-			end := master.store.Replica().Ends().Written
+			end := parts.Of(master.store).Ends().Written
 			p := newProxy(t, master.node.Address().String(), row.plan)
 			o := through(p, fmt.Sprintf("slave of %s", row.name))
 			o.DeadAfter = dead
@@ -71,7 +72,7 @@ func TestAChangedByteIsFound(t *testing.T) {
 	if n := slave.node.Status().Counters.Broken; n != 1 {
 		t.Errorf("%d broken links are counted", n)
 	}
-	end := master.store.Replica().Ends().Written
+	end := parts.Of(master.store).Ends().Written
 	slave.stop()
 	sameLogs(t, master.dir, slave.dir, 0, end)
 }

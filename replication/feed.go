@@ -52,7 +52,7 @@ func (f *feed) read(ctx context.Context, to int64) ([]byte, error) {
 		f.rest -= int64(n)
 		return f.buf[:f.head+n], f.rate.wait(ctx, n)
 	}
-	whole := commitlog.CompleteRaw(f.next, b[:n], f.n.log.SegmentSize())
+	whole := commitlog.CompleteRaw(f.next, b[:n], f.n.store.SegmentSize())
 	f.mayTrust = whole == n || f.isCutAtRecord(b[:n], whole, to)
 	if whole > 1 {
 		n = whole
@@ -66,7 +66,7 @@ func (f *feed) read(ctx context.Context, to int64) ([]byte, error) {
 // isCutAtRecord reports whether the bytes of a block after the result of CompleteRaw can begin a record or blank that
 // ends at or below a physical offset.
 func (f *feed) isCutAtRecord(block []byte, whole int, to int64) bool {
-	off, b, segmentSize := f.next+int64(whole), block[whole:], f.n.log.SegmentSize()
+	off, b, segmentSize := f.next+int64(whole), block[whole:], f.n.store.SegmentSize()
 	if len(b) < message.BlankSize { // whole is one byte too large after an invalid head
 		return whole > 0 && commitlog.CompleteRaw(f.next, block[:whole], segmentSize) == whole
 	}
@@ -118,7 +118,7 @@ func (f *feed) block(ctx context.Context, to int64, ends commitlog.Ends) error {
 	}
 	f.mayTrust = true
 	omitted := int64(0)
-	if n := commitlog.LongBlank(f.next, b[f.head:], f.n.log.SegmentSize()); n > 0 && !within {
+	if n := commitlog.LongBlank(f.next, b[f.head:], f.n.store.SegmentSize()); n > 0 && !within {
 		b, omitted, f.rest = b[:f.head+message.BlankSize], n-message.BlankSize, 0
 	}
 	logHead{f.next, ends.Visible, clock()}.put(b[headSize:])

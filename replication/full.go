@@ -68,7 +68,7 @@ func (c *copier) writeOrFree(ctx context.Context, off int64, b []byte) error {
 	if err := c.show(); err != nil { // a trim frees space only once it is visible
 		return err
 	}
-	if deleted, _ := c.n.log.Retain(ctx); len(deleted) == 0 { // the store's own runs report a failure
+	if deleted, _ := c.n.store.Retain(ctx); len(deleted) == 0 { // the store's own runs report a failure
 		return err
 	}
 	stored := c.n.log.Ends().Written - off

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
@@ -46,13 +47,13 @@ func TestFullCopyWithInterruptions(t *testing.T) {
 			master := startOn(t, dir, retaining(t, dir), masterOptions(replication.Options{Rate: 8 << 20}))
 			awaitReady(t, master)
 			master.fill(0, messages)
-			p := newProxy(t, master.node.Address().String(), row.plan(master, master.store.Replica().Ends().Written))
+			p := newProxy(t, master.node.Address().String(), row.plan(master, parts.Of(master.store).Ends().Written))
 			slave := start(t, t.TempDir(), through(p, "slave"))
 			caughtUp(t, slave, master)
 			master.fill(messages, 10) // new records follow in the same stream
 			caughtUp(t, slave, master)
 			sameMessages(t, slave, master)
-			ends := master.store.Replica().Ends()
+			ends := parts.Of(master.store).Ends()
 			slave.stop()
 			sameLogs(t, master.dir, slave.dir, ends.Min, ends.Written)
 		}))
@@ -66,7 +67,7 @@ func sameMessages(t testing.TB, slave, master *end) {
 	ctx := context.Background()
 	must(t, slave.store.Dispatch(ctx))
 	must(t, master.store.Dispatch(ctx))
-	if a, b := slave.store.Replica().Ends().Min, master.store.Replica().Ends().Min; a > b {
+	if a, b := parts.Of(slave.store).Ends().Min, parts.Of(master.store).Ends().Min; a > b {
 		t.Errorf("the slave's log begins at %d, the master's at %d", a, b)
 	}
 	for _, q := range master.store.Queues() {
@@ -107,7 +108,7 @@ func awaitRetention(t testing.TB, slave, master *end) {
 			_, err := e.store.Retain(t.Context())
 			must(t, err)
 		}
-		a, b := slave.store.Replica().Ends().Min, master.store.Replica().Ends().Min
+		a, b := parts.Of(slave.store).Ends().Min, parts.Of(master.store).Ends().Min
 		return fmt.Sprintf("the slave's at %d, the master's at %d", a, b), a == b && a > 0
 	})
 }

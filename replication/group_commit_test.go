@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -76,7 +77,7 @@ func TestLoneAppendTakesOneExchange(t *testing.T) {
 				if err := master.send(1024); err != nil || time.Since(began) != 2*oneWay {
 					t.Errorf("the append has taken %v: %v", time.Since(began), err)
 				}
-				log, end := slave.store.Replica(), master.store.Replica().Ends().Written
+				log, end := parts.Of(slave.store), parts.Of(master.store).Ends().Written
 				err := log.Await(t.Context(), func() bool { return log.Ends().Visible == end })
 				if err != nil || time.Since(began) != 3*oneWay {
 					t.Errorf("the slave shows the message after %v: %v", time.Since(began), err)
@@ -192,7 +193,7 @@ func TestFlushedSlaveGetsRecordsDuringItsSync(t *testing.T) {
 			})
 			time.Sleep(moment)
 		}
-		if has, want := slave.store.Replica().Ends().Written, master.store.Replica().Ends().Written; has != want {
+		if has, want := parts.Of(slave.store).Ends().Written, parts.Of(master.store).Ends().Written; has != want {
 			t.Errorf("the slave has the log up to %d of %d", has, want)
 		}
 		resume()

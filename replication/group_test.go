@@ -271,7 +271,7 @@ func (m *machine) kill() {
 	path := layout.Store(m.dir).Replication()
 	saved, err := os.ReadFile(path)
 	must(t, err)
-	m.durable = m.store.Replica().Ends().Durable
+	m.durable = parts.Of(m.store).Ends().Durable
 	m.lease.Close()
 	m.process.Kill()
 	_ = m.close() // a killed process has no result
@@ -285,8 +285,8 @@ func (m *machine) cutPower() {
 	m.kill()
 	m.note("power cut; the log is durable up to %d", m.durable)
 	store := openWith(t, m.dir, m.storeOptions())
-	if m.durable < store.Replica().Ends().Written {
-		must(t, store.Replica().Truncate(context.Background(), m.durable))
+	if m.durable < parts.Of(store).Ends().Written {
+		must(t, parts.Of(store).Truncate(context.Background(), m.durable))
 	}
 	must(t, store.Close())
 	must(t, os.RemoveAll(layout.Store(m.dir).Quarantine()))

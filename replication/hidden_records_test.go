@@ -155,7 +155,7 @@ func TestStoreThatIsOpenedAsAMasterHidesNothing(t *testing.T) {
 		o.Role = getmessage.Master
 		store := storetest.Create(t, master.dir, o)
 		must(t, appendWays["Append"](t, store, anyMessage()).err)
-		if ends := store.Replica().Ends(); ends.Visible != ends.Written {
+		if ends := parts.Of(store).Ends(); ends.Visible != ends.Written {
 			t.Errorf("the log is visible up to %d of %d", ends.Visible, ends.Written)
 		}
 	})
@@ -168,8 +168,8 @@ func TestKilledSlaveShowsWhatItHasShown(t *testing.T) {
 		slave := g.members[1]
 		slave.cut(g.members[0])
 		want := slave.node.Status().Visible
-		must(t, slave.store.Replica().SetVisibleLimit(0))
-		if got := storetest.Create(t, slave.snapshot(), slave.storeOptions()).Replica().Ends().Visible; got != want {
+		must(t, parts.Of(slave.store).SetVisibleLimit(0))
+		if got := parts.Of(storetest.Create(t, slave.snapshot(), slave.storeOptions())).Ends().Visible; got != want {
 			t.Errorf("the log is visible up to %d, and was up to %d", got, want)
 		}
 	})

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
@@ -22,7 +23,7 @@ func TestHighWatermarkAfterKill(t *testing.T) {
 	rng := storetest.Chance(t)
 	master := start(t, t.TempDir(), masterOptions(replication.Options{}))
 	awaitReady(t, master)
-	must(t, master.store.Replica().SetVisibleLimit(0))
+	must(t, parts.Of(master.store).SetVisibleLimit(0))
 	ctx, cancel := context.WithCancel(context.Background())
 	var work sync.WaitGroup
 	defer work.Wait()
@@ -36,7 +37,7 @@ func TestHighWatermarkAfterKill(t *testing.T) {
 				return
 			}
 			if ends = append(ends, r.PhysicalOffset+int64(r.Size)); off >= 20 {
-				if err := master.store.Replica().SetVisibleLimit(ends[off-20]); err != nil {
+				if err := parts.Of(master.store).SetVisibleLimit(ends[off-20]); err != nil {
 					t.Error(err)
 				}
 				// A slave that is far behind would show its whole log.
@@ -61,7 +62,7 @@ func TestHighWatermarkAfterKill(t *testing.T) {
 		slave.kill()
 		seen := slave.seen.Load()
 		s := open(t, dir)
-		ends, shown := s.Replica().Ends(), master.store.Replica().Ends().Visible
+		ends, shown := parts.Of(s).Ends(), parts.Of(master.store).Ends().Visible
 		if ends.Visible < seen || ends.Visible > shown {
 			t.Errorf("it shows the log up to %d; before up to %d, its master up to %d", ends.Visible, seen, shown)
 		}
@@ -86,13 +87,13 @@ func TestRestartedSlaveShowsWholeLog(t *testing.T) {
 	for _, o := range []replication.Options{slaveOf(master, "slave"), rocketmqSlaveOf(master, "slave")} {
 		slave := start(t, dir, o)
 		master.fill(0, 100)
-		end := master.store.Replica().Ends().Written
+		end := parts.Of(master.store).Ends().Written
 		storetest.AwaitEnds(t, slave.store, "the high watermark", func(e commitlog.Ends) bool {
 			return e.Visible == end
 		})
 		slave.stop()
 		slave.store = open(t, dir)
-		if got := slave.store.Replica().Ends().Visible; got != end {
+		if got := parts.Of(slave.store).Ends().Visible; got != end {
 			t.Errorf("%v: it shows the log up to %d of %d", o.Protocol, got, end)
 		}
 		must(t, slave.store.Close())

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -125,7 +126,7 @@ func TestLeaderRecognizesTheSlaveWhoseNameItHasTaken(t *testing.T) {
 func TestMembersFindEachOtherAfterAPowerCutAndAMove(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		g := startGroup(t, groupOptions{size: 3, ttl: defaultTTL, acks: 1})
-		g.each(func(m *machine) { must(t, m.store.Replica().Flush(t.Context(), m.store.Replica().Ends().Written)) })
+		g.each(func(m *machine) { must(t, parts.Of(m.store).Flush(t.Context(), parts.Of(m.store).Ends().Written)) })
 		g.each((*machine).cutPower)
 		g.moveTo("xyz", false)
 		g.each((*machine).start)

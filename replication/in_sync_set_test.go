@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/memlease"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/replication"
@@ -23,7 +24,7 @@ func TestSlaveJoinsWithAllAcknowledgedMessages(t *testing.T) {
 		c.append(2000)
 		slave := c.start(2, replication.Options{Rate: 256 << 10})
 		c.inSync(2)
-		if has, want := slave.store.Replica().Ends().Written, leader.store.Replica().Ends().Written; has < want {
+		if has, want := parts.Of(slave.store).Ends().Written, parts.Of(leader.store).Ends().Written; has < want {
 			t.Errorf("a member has the log up to %d, and it is acknowledged up to %d", has, want)
 		}
 	})

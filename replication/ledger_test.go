@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -132,7 +133,7 @@ func (m *machine) lacks() (missing []receipt) {
 
 func (m *machine) has(r receipt) bool {
 	record := make([]byte, r.Size)
-	if _, err := m.store.Replica().ReadRaw(r.PhysicalOffset, record); err != nil {
+	if _, err := parts.Of(m.store).ReadRaw(r.PhysicalOffset, record); err != nil {
 		return false
 	}
 	v, err := message.Decode(record)

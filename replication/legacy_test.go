@@ -56,7 +56,7 @@ func withLegacyPeer(t *testing.T, test func(t *testing.T, n *Node, p *legacyPeer
 		o := Options{Listen: currentAddress, Replicas: []string{legacyAddress}, AcceptLoss: true}.WithNetwork(network)
 		n := startNode(t, openEmpty(t), o)
 		waitfor.Call(t, "the master", n.Ready)
-		_, err = n.log.Append(t.Context(), storetest.Message("orders", 0, 0, 100))
+		_, err = n.store.Append(t.Context(), storetest.Message("orders", 0, 0, 100))
 		storetest.Must(t, errors.Join(err, n.SetAcks(t.Context(), 1)))
 		time.Sleep(time.Second) // ends the requests of the first epoch
 		test(t, n, p)
@@ -322,7 +322,7 @@ func (silentLease) Watch(ctx context.Context, _ int64) (Cluster, error) {
 func TestPromotedNodeOfRelease02FencesNoNodeWithALease(t *testing.T) {
 	withLegacyPeer(t, func(t *testing.T, n *Node, p *legacyPeer) {
 		storetest.Must(t, n.Close())
-		n = startNode(t, n.log.Store, Options{Listen: currentAddress, Lease: silentLease{}}.WithNetwork(p.network))
+		n = startNode(t, n.store, Options{Listen: currentAddress, Lease: silentLease{}}.WithNetwork(p.network))
 		before := n.state.get()
 		if err := p.replace(before.Epochs, n.Status().Written); !errors.Is(err, ErrRefused) {
 			t.Errorf("the answer to the promoted node: %v", err)

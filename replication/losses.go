@@ -127,7 +127,7 @@ func (n *Node) noteLoss(from, to int64) (*loss, error) {
 	if err := n.log.Flush(n.ctx, to); err != nil { // the scan reads the files
 		return nil, err
 	}
-	l := &loss{lossNote: lossNote{Time: n.log.Now(), From: from, To: to}, isNew: true}
+	l := &loss{lossNote: lossNote{Time: n.store.Now(), From: from, To: to}, isNew: true}
 	if isWhole := l.count(n); isWhole && l.Messages == 0 {
 		return nil, nil
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -242,7 +243,7 @@ func TestFormerMasterThatStartsOverReportsWhatItStillHad(t *testing.T) {
 		former.cut(master)
 		g.await("a master without slaves", func() bool { return len(former.node.Others(nil)) == 0 })
 		former.expireBeyond(former.node.Status().Written, "abandoned")
-		ends := former.store.Replica().Ends()
+		ends := parts.Of(former.store).Ends()
 		must(t, master.promote(false))
 		former.connect()
 		former.awaitLogOf(master)

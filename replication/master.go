@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/replication/internal/core"
@@ -78,7 +77,7 @@ func (m *master) attach() {
 		held = nil
 	}
 	areNeeded := func() bool { return ws.upTo.Load() <= m.n.log.Ends().Written } // not for a master that may be alone
-	private.Of(m.n.log.Store).SetReplicas(m.admit, held, areNeeded)
+	m.n.log.SetReplicas(m.admit, held, areNeeded)
 	m.n.parts.Retention.SetSlowestSlave(m.n.slowestSlave)
 	m.n.parts.Retention.SetSlowestExpectedSlave(m.n.slowestExpectedSlave)
 	m.n.parts.Retention.SetSlowestKnownSlave(m.n.slowestKnownSlave)

@@ -31,7 +31,8 @@ type Node struct {
 	//lint:ignore U1000 package private uses it
 	nodeAccess
 
-	log      warmlog.Replica
+	store    *warmlog.Store
+	log      *parts.Parts // of the store
 	parts    *parts.Parts // of the store
 	o        Options
 	state    *stateFile
@@ -157,7 +158,7 @@ func start(store *warmlog.Store, o Options) (*Node, error) {
 
 // newNode returns a node without a role.
 func newNode(store *warmlog.Store, o Options, state *stateFile) *Node {
-	n := &Node{log: store.Replica(), o: o, state: state, connections: connections{max: o.MaxLinks}}
+	n := &Node{store: store, log: parts.Of(store), o: o, state: state, connections: connections{max: o.MaxLinks}}
 	n.parts = parts.Of(store)
 	n.repairs, n.faults = newRepairs(n), fault.NewList(o.Logger)
 	n.faults.IsOver = n.isFaultOver
@@ -253,19 +254,19 @@ func (n *Node) shutDown() error {
 // no slave confirms a message from now on, and with a lease another node can be the leader.
 func (n *Node) releaseStore() error {
 	if n.master.waitsForSlaves() {
-		err := n.log.SetRole(context.Background(), getmessage.Slave)
+		err := n.store.SetRole(context.Background(), getmessage.Slave)
 		if err != nil && !errors.Is(err, warmlog.ErrClosed) {
 			return err // master.admit still refuses appends
 		}
 		n.leading.Store(false)
 	}
-	n.log.SetReplicas(n.admitAfterClose, nil)
+	n.log.SetReplicas(n.admitAfterClose, nil, nil)
 	return nil
 }
 
 // admitAfterClose adds the reason to the refusal of a slave. It admits all appends to a master.
 func (n *Node) admitAfterClose() error {
-	if n.log.Role() == getmessage.Master {
+	if n.store.Role() == getmessage.Master {
 		return nil
 	}
 	return errClosedSlave

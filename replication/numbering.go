@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 )
 
 // A log that begins above 0 cannot tell where a queue without a record in it continues. So a node that copies such a
@@ -27,7 +28,7 @@ type numbering struct {
 	// At is the physical offset to which the queues belong: that of the request, or the beginning of the sender's log
 	// if that is higher. -1: the sender's log is too short.
 	At     int64                `json:"at"`
-	Queues []warmlog.QueueStart `json:"queues,omitempty"`
+	Queues []consumequeue.Start `json:"queues,omitempty"`
 	More   bool                 `json:"more,omitempty"` // another frame follows
 }
 
@@ -72,7 +73,7 @@ func (s *server) sendNumbering(begin int64) error {
 type awaitedNumbering struct {
 	welcome    welcome // waits for the answer
 	at         int64
-	queues     []warmlog.QueueStart
+	queues     []consumequeue.Start
 	bytes      int
 	isComplete bool
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
@@ -43,7 +44,7 @@ func (m *agingMaster) expire() {
 		m.hours.Add(2)
 		_, err := m.store.Retain(m.t.Context())
 		must(m.t, err)
-		ends := m.store.Replica().Ends()
+		ends := parts.Of(m.store).Ends()
 		return ends.Min == ends.Written
 	})
 }
@@ -99,7 +100,7 @@ func TestLateNodeContinuesExpiredQueues(t *testing.T) {
 				master.expire()
 				master.fill(0, records)
 				slave := join(t, dir, master.end)
-				written := master.store.Replica().Ends().Written
+				written := parts.Of(master.store).Ends().Written
 				master.stop()
 				continuesQuiet(t, row.nextLead(t, slave), written)
 			})
@@ -113,16 +114,16 @@ func TestSlaveAsksForANumberingThatItLacks(t *testing.T) {
 	storetest.Append(t, master.store, quietTopic, 0, 0, quietEnd)
 	master.expire()
 	master.fill(0, 10)
-	ends, dir := master.store.Replica().Ends(), t.TempDir()
+	ends, dir := parts.Of(master.store).Ends(), t.TempDir()
 	b := make([]byte, ends.Written-ends.Min)
-	_, err := master.store.Replica().ReadRaw(ends.Min, b)
+	_, err := parts.Of(master.store).ReadRaw(ends.Min, b)
 	must(t, err)
 	store := open(t, dir)
-	must(t, store.Replica().AppendRaw(t.Context(), ends.Min, b))
+	must(t, parts.Of(store).AppendRaw(t.Context(), ends.Min, b))
 	must(t, store.Close())
 
 	slave := join(t, dir, master.end)
-	if !slave.store.Replica().IsNumbered() {
+	if !parts.Of(slave.store).IsNumbered() {
 		t.Error("the slave would ask again")
 	}
 	master.stop()
@@ -195,17 +196,17 @@ func TestSlaveWithOlderRecordsThanItsMasterGetsANumbering(t *testing.T) {
 		slave := join(t, t.TempDir(), master)
 		master.fill(600, 300)
 		caughtUp(t, slave, master)
-		begin := slave.store.Replica().Ends().Min
+		begin := parts.Of(slave.store).Ends().Min
 		slave.stop()
 		must(t, layout.ForgetNumbered(layout.Store(slave.dir)))
 		_, err = master.store.Retain(t.Context())
 		must(t, err)
-		if masters := master.store.Replica().Ends().Min; begin == 0 || masters <= begin {
+		if masters := parts.Of(master.store).Ends().Min; begin == 0 || masters <= begin {
 			t.Fatalf("the log of the slave begins at %d, that of the master at %d", begin, masters)
 		}
 
 		slave = join(t, slave.dir, master)
-		if log := slave.store.Replica(); !log.IsNumbered() || log.Ends().Min != begin {
+		if log := parts.Of(slave.store); !log.IsNumbered() || log.Ends().Min != begin {
 			t.Errorf("the log begins at %d, want %d; it is numbered: %v", log.Ends().Min, begin, log.IsNumbered())
 		}
 	})

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -37,7 +39,7 @@ func TestSlaveAcknowledgesNothingWithoutTheNumberingOfItsLog(t *testing.T) {
 		want   error
 	}{
 		"the store refuses it": {
-			numbering{At: from, Queues: []warmlog.QueueStart{{Topic: "quiet", Offset: -1}}}, warmlog.ErrInvalid,
+			numbering{At: from, Queues: []consumequeue.Start{{Topic: "quiet", Offset: -1}}}, warmlog.ErrInvalid,
 		},
 		"it belongs to a later segment": {numbering{At: from + 4096}, errGone},
 	} {
@@ -66,23 +68,23 @@ func TestNodeAdoptsANumberingOnlyFromTheCommonPartOfTheLogs(t *testing.T) {
 	}{"within": {begin, true}, "above": {begin - 1, false}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				source, store := masterWithRecords(t).log, openEmpty(t)
-				for next := int64(3); source.Ends().Written <= begin; {
-					next = storetest.Append(t, source.Store, "orders", 0, next, 1)
+				source, store := masterWithRecords(t).store, openEmpty(t)
+				for next := int64(3); parts.Of(source).Ends().Written <= begin; {
+					next = storetest.Append(t, source, "orders", 0, next, 1)
 				}
-				end := source.Ends().Written
+				end := parts.Of(source).Ends().Written
 				records := make([]byte, end-begin)
-				_, err := source.ReadRaw(begin, records)
-				storetest.Must(t, errors.Join(err, store.Replica().AppendRaw(t.Context(), begin, records)))
+				_, err := parts.Of(source).ReadRaw(begin, records)
+				storetest.Must(t, errors.Join(err, parts.Of(store).AppendRaw(t.Context(), begin, records)))
 
 				_, l, _ := connectSlave(t, store)
 				w := welcome{From: end, Shared: end, End: end, Same: logRange{From: begin, To: c.common}}
-				quiet := []warmlog.QueueStart{{Topic: "quiet", Offset: 5}}
+				quiet := []consumequeue.Start{{Topic: "quiet", Offset: 5}}
 				welcomeWithNumbering(t, l, w, numbering{At: begin, Queues: quiet})
 				_, err = l.expect(kindProof)
 				storetest.Must(t, err)
 				_, next, err := store.QueueBounds(t.Context(), "quiet", 0)
-				if isNumbered := store.Replica().IsNumbered(); isNumbered != c.adopts || (next == 5) != c.adopts {
+				if isNumbered := parts.Of(store).IsNumbered(); isNumbered != c.adopts || (next == 5) != c.adopts {
 					t.Errorf("the log is numbered: %v; the queue continues at %d: %v", isNumbered, next, err)
 				}
 			})

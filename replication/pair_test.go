@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -140,7 +141,7 @@ func awaitReady(t testing.TB, e *end) {
 // caughtUp waits until a slave has the log that its master has now, and has dispatched the visible part.
 func caughtUp(t testing.TB, slave, master *end) {
 	t.Helper()
-	to := master.store.Replica().Ends()
+	to := parts.Of(master.store).Ends()
 	storetest.AwaitEnds(t, slave.store, fmt.Sprintf("the log of the master: %+v", to), func(has commitlog.Ends) bool {
 		return has.Written >= to.Written && has.Visible >= to.Visible
 	})

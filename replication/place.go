@@ -13,7 +13,7 @@ func (n *Node) place(h *hello) (welcome, error) {
 	st, ends := n.state.get(), n.log.Ends()
 	es := st.Epochs
 	w := welcome{
-		Name: n.o.Name, SegmentSize: n.log.SegmentSize(), Epochs: es, From: ends.Min, End: ends.Written,
+		Name: n.o.Name, SegmentSize: n.store.SegmentSize(), Epochs: es, From: ends.Min, End: ends.Written,
 		Flush: n.o.AckFlushed, DeadAfter: n.o.maxSilence(), Term: st.Term, Policy: st.Policy,
 		KeepPoint: n.keepPointFor(h), Archive: n.parts.Archive.Offer(), KnowsArchives: true, Removals: st.Removals,
 	}

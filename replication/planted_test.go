@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/planted"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -34,7 +35,7 @@ func TestOneConnectionCopiesWholeLog(t *testing.T) {
 				n := 16 + int(binary.BigEndian.Uint32(sent[8:]))
 				if sent[12] == 6 { // an acknowledgement
 					mu.Lock()
-					if to, has := int64(binary.BigEndian.Uint64(sent[16:])), slave.store.Replica().Ends().Written; to > has {
+					if to, has := int64(binary.BigEndian.Uint64(sent[16:])), parts.Of(slave.store).Ends().Written; to > has {
 						t.Errorf("the slave acknowledges the log up to %d, and has it up to %d", to, has)
 					}
 					acks++

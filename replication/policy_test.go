@@ -9,6 +9,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 )
 
 // The way in which a master confirms records reaches its slaves, and stays in the saved state.
@@ -73,7 +74,7 @@ func TestSlaveSyncsAtOnceForAMasterWithAckFlushed(t *testing.T) {
 		for range 3 {
 			began := time.Now()
 			must(t, master.send(10))
-			if ends := slave.store.Replica().Ends(); ends.Durable != ends.Written || time.Since(began) > 20*latency {
+			if ends := parts.Of(slave.store).Ends(); ends.Durable != ends.Written || time.Since(began) > 20*latency {
 				t.Fatalf("after %v the slave has synced %d of %d", time.Since(began), ends.Durable, ends.Written)
 			}
 		}

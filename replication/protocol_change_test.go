@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
@@ -32,10 +33,10 @@ func followedByRocketMQ(t *testing.T) (master, slave *end) {
 // follows waits until a slave has the log of its master.
 func follows(t *testing.T, slave, master *end) {
 	t.Helper()
-	to := master.store.Replica().Ends().Written
+	to := parts.Of(master.store).Ends().Written
 	waitfor.State(t, "the slave has the log", func() (replication.Status, bool) {
 		s := slave.node.Status()
-		return s, s.Master != nil && s.Master.Connected && slave.store.Replica().Ends().Visible == to
+		return s, s.Master != nil && s.Master.Connected && parts.Of(slave.store).Ends().Visible == to
 	})
 }
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication/internal/core"
@@ -20,7 +20,7 @@ func TestNoAppendReturnsAboveTheHighWatermark(t *testing.T) {
 	waitfor.Call(t, "a ready master", n.Ready)
 	m, ws := &n.master, n.master.waiters.Load()
 	write := func() {
-		_, _, err := n.log.Submit(t.Context(), n.log.Term(), warmlog.Ordinary, storetest.Message("orders", 0, 0, 10))
+		_, _, err := n.log.Submit(t.Context(), work.Class{}, n.log.Term(), storetest.Message("orders", 0, 0, 10))
 		storetest.Must(t, err)
 	}
 	during := func(q core.Quorum, check func()) {

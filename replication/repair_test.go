@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -35,7 +36,7 @@ func describeLog(t *testing.T, e *end) (l intactLog) {
 			l.blank = end
 		}
 	}
-	l.at = append(l.at, e.store.Replica().Ends().Written)
+	l.at = append(l.at, parts.Of(e.store).Ends().Written)
 	l.bytes = logBytes(t, e.dir, 0, l.end())
 	return l
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -72,7 +73,7 @@ func history(t *testing.T, dir string, n, from int64, text string) (ends []int64
 		}
 		_, err := s.Append(t.Context(), m)
 		must(t, err)
-		ends = append(ends, s.Replica().Ends().Written)
+		ends = append(ends, parts.Of(s).Ends().Written)
 	}
 	must(t, s.Close())
 	return ends
@@ -133,7 +134,7 @@ func TestRocketMQSlaveWithDivergedLog(t *testing.T) {
 	master := start(t, t.TempDir(), masterOptions(replication.Options{}))
 	awaitReady(t, master)
 	master.fill(0, 10)
-	end := master.store.Replica().Ends().Written
+	end := parts.Of(master.store).Ends().Written
 	if _, served := ask(t, master, end+100); served {
 		t.Error("a slave with a longer log is accepted")
 	}
@@ -157,7 +158,7 @@ func TestRocketMQSlaveWithDivergedLog(t *testing.T) {
 	dir := master.image()
 	again := start(t, dir, masterOptions(replication.Options{}))
 	awaitReady(t, again)
-	end = again.store.Replica().Ends().Written
+	end = parts.Of(again.store).Ends().Written
 	again.fill(20, 10)
 	if _, served := ask(t, again, end+100); served {
 		t.Error("a slave that may have lost records of the master is accepted")
@@ -169,7 +170,7 @@ func TestRocketMQSlaveWithDivergedLog(t *testing.T) {
 	again.stop()
 	again = start(t, dir, masterOptions(replication.Options{}))
 	awaitReady(t, again)
-	end = again.store.Replica().Ends().Written
+	end = parts.Of(again.store).Ends().Written
 	again.fill(30, 10)
 	if _, served := ask(t, again, end+100); !served {
 		t.Error(again.node.Status())
@@ -183,7 +184,7 @@ func TestNewRocketMQSlave(t *testing.T) {
 	master := start(t, t.TempDir(), masterOptions(replication.Options{}))
 	awaitReady(t, master)
 	master.fill(0, 1100)
-	from := master.store.Replica().Ends().Written / segmentSize * segmentSize
+	from := parts.Of(master.store).Ends().Written / segmentSize * segmentSize
 	if from < 9*segmentSize {
 		t.Fatal("fewer than ten segments")
 	}
@@ -199,7 +200,7 @@ func TestNewRocketMQSlave(t *testing.T) {
 		slave = start(t, slave.dir, rocketmqSlaveOf(master, "slave"))
 	}
 	caughtUp(t, slave, master)
-	to := master.store.Replica().Ends().Written
+	to := parts.Of(master.store).Ends().Written
 	slave.stop()
 	sameLog(t, master.dir, slave.dir, from, to)
 }
@@ -213,7 +214,7 @@ func TestRocketMQMasterHasOtherSegments(t *testing.T) {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			store, err := warmlog.Open(t.TempDir(), warmlog.Options{SegmentSize: size, Role: getmessage.Slave})
 			must(t, err)
-			must(t, store.Replica().AppendRaw(t.Context(), 0, logBytes(t, dir, 0, ends[9]))) // fits into a segment of both sizes
+			must(t, parts.Of(store).AppendRaw(t.Context(), 0, logBytes(t, dir, 0, ends[9]))) // fits into a segment of both sizes
 			slave := startOn(t, "", store, replication.Options{Name: "slave", Protocol: replication.RocketMQ, Master: replication.At(realMaster(t, dir, 0, ends[399]))})
 			s := until(t, slave, func(s replication.Status) bool { return strings.Contains(s.State, "segments have another size") })
 			t.Log(s.State)
@@ -258,7 +259,7 @@ func TestRocketMQFrameAfterGap(t *testing.T) {
 	_, err := conn.Write(appendFrame(nil, frame{ends[10], logBytes(t, dir, ends[10], ends[12])})) // in one write, because the slave closes the connection
 	must(t, err)
 	_, _ = io.Copy(io.Discard, conn) // returns when the slave has closed it
-	if at := slave.store.Replica().Ends().Written; at != ends[9] {
+	if at := parts.Of(slave.store).Ends().Written; at != ends[9] {
 		t.Errorf("the log ends at %d, the gap starts at %d", at, ends[9])
 	}
 }

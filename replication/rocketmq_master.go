@@ -64,7 +64,7 @@ func (n *Node) placeRocketMQ(p *peer, at int64) (int64, error) {
 		return 0, fmt.Errorf("the slave's log ends at %d, and may differ from the master's above %d: %s",
 			at, known.Load(), core.KeepBoth)
 	case at == 0:
-		if at = max(ends.Min, ends.Visible-ends.Visible%n.log.SegmentSize()); at > 0 {
+		if at = max(ends.Min, ends.Visible-ends.Visible%n.store.SegmentSize()); at > 0 {
 			state = fmt.Sprintf("follows from %d on, because RocketMQ's protocol copies no earlier segments", at)
 		}
 	}

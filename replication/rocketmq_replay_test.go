@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/fixtures"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
@@ -172,13 +173,13 @@ func TestReplayedSlave(t *testing.T) {
 	awaitReady(t, master)
 	// Bypass the node, to append the recorded log at its physical offsets.
 	must(t, master.store.SetRole(t.Context(), getmessage.Slave))
-	must(t, master.store.Replica().AppendRaw(t.Context(), 0, logBytes(t, filepath.Join(dir, "master"), 0, first)))
-	must(t, master.store.Replica().AppendRaw(t.Context(), first, frames[0].body))
+	must(t, parts.Of(master.store).AppendRaw(t.Context(), 0, logBytes(t, filepath.Join(dir, "master"), 0, first)))
+	must(t, parts.Of(master.store).AppendRaw(t.Context(), first, frames[0].body))
 	conn := dial(t, master)
 	report(t, conn, 0)
 	for i, f := range frames {
 		if i > 0 && len(f.body) > 0 {
-			must(t, master.store.Replica().AppendRaw(t.Context(), f.off, f.body))
+			must(t, parts.Of(master.store).AppendRaw(t.Context(), f.off, f.body))
 		}
 		if len(f.body) == 0 {
 			continue // a heartbeat, whose time is not reproducible
@@ -210,7 +211,7 @@ func TestReplayedCatchUp(t *testing.T) {
 			master := start(t, t.TempDir(), masterOptions(replication.Options{}))
 			awaitReady(t, master)
 			must(t, master.store.SetRole(t.Context(), getmessage.Slave)) // bypasses the node, as above
-			must(t, master.store.Replica().AppendRaw(t.Context(), 0, logBytes(t, filepath.Join(dir, "master"), 0, to)))
+			must(t, parts.Of(master.store).AppendRaw(t.Context(), 0, logBytes(t, filepath.Join(dir, "master"), 0, to)))
 			conn := dial(t, master)
 			_, err = conn.Write(reports[:8])
 			must(t, err)

@@ -30,7 +30,7 @@ type rocketStream struct {
 
 // request asks a master for its log from a physical offset on. 0: from its last segment on.
 func (n *Node) request(l *link, from int64) (*rocketStream, error) {
-	s := &rocketStream{l: l, in: bodyReader{segment: n.log.SegmentSize(), next: from}, buf: make([]byte, blockSize), rate: rate{perSecond: n.o.Rate}}
+	s := &rocketStream{l: l, in: bodyReader{segment: n.store.SegmentSize(), next: from}, buf: make([]byte, blockSize), rate: rate{perSecond: n.o.Rate}}
 	return s, errors.Join(l.trust(), l.send(report(from)))
 }
 
@@ -83,7 +83,7 @@ func (n *Node) followRocketMQ(ctx context.Context, l *link) error {
 
 // appendRocketMQ appends the complete records that were received, and reports the new end.
 func (n *Node) appendRocketMQ(ctx context.Context, s *rocketStream) error {
-	begin, size := s.in.next-int64(len(s.log))-s.omitted, n.log.SegmentSize()
+	begin, size := s.in.next-int64(len(s.log))-s.omitted, n.store.SegmentSize()
 	whole := commitlog.CompleteRaw(begin, s.log, size)
 	if blank := commitlog.LongBlank(begin, s.log, size); blank > 0 {
 		have := min(int64(len(s.log)), blank-s.omitted)
@@ -134,7 +134,7 @@ const comparedEnd = 32 << 10
 // below it. If the master's log is shorter, it sends nothing, and no error. Therefore the slave first reads the end of
 // its own log from the master, over a second connection. If that fails, it follows like a RocketMQ slave.
 func (n *Node) compareEnd(ctx context.Context, p *peer, end int64) error {
-	size := n.log.SegmentSize()
+	size := n.store.SegmentSize()
 	if end%size == 0 {
 		return nil // the last record is in the previous segment, which the master may have deleted
 	}

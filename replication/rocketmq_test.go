@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
@@ -61,7 +62,7 @@ func TestRocketMQPair(t *testing.T) {
 	until(t, master, func(s replication.Status) bool { return len(s.Slaves) == 1 && s.Slaves[0].Written != nil })
 	master.fill(0, 500)
 	caughtUp(t, slave, master)
-	to := master.store.Replica().Ends().Written
+	to := parts.Of(master.store).Ends().Written
 	s := until(t, master, func(s replication.Status) bool {
 		return len(s.Slaves) == 1 && s.Slaves[0].Written != nil && *s.Slaves[0].Written == to
 	}).Slaves[0]
@@ -96,7 +97,7 @@ func TestRocketMQSlaveThatDoesNotRead(t *testing.T) {
 		awaitReady(t, master)
 		_, err := master.store.Append(t.Context(), storetest.Message("orders", 0, 0, 10))
 		must(t, err)
-		end := master.store.Replica().Ends().Written
+		end := parts.Of(master.store).Ends().Written
 		for i := range int64(12) { // more than the buffers of a connection hold
 			_, err := master.store.Append(t.Context(), storetest.Message("orders", 0, i+1, 1<<20))
 			must(t, err)
@@ -125,7 +126,7 @@ func TestRocketMQSlavesAreNotInSync(t *testing.T) {
 	master := start(t, t.TempDir(), masterOptions(replication.Options{Acks: 1}))
 	awaitReady(t, master)
 	conn := dial(t, master)
-	report(t, conn, master.store.Replica().Ends().Written)
+	report(t, conn, parts.Of(master.store).Ends().Written)
 	s := until(t, master, func(s replication.Status) bool { return len(s.Slaves) == 1 && s.Slaves[0].Written != nil })
 	if s.Slaves[0].Eligible {
 		t.Errorf("%+v", s.Slaves[0])
@@ -142,14 +143,14 @@ func TestRocketMQReports(t *testing.T) {
 	master := start(t, t.TempDir(), masterOptions(replication.Options{}))
 	awaitReady(t, master)
 	master.fill(0, 10)
-	at := master.store.Replica().Ends().Written
+	at := parts.Of(master.store).Ends().Written
 	master.fill(10, 10)
 	conn := dial(t, master)
 	report(t, conn, at)
 	if f := readFrame(t, conn); f.off != at {
 		t.Errorf("the log is sent from %d on, the slave has it up to %d", f.off, at)
 	}
-	end := master.store.Replica().Ends().Written
+	end := parts.Of(master.store).Ends().Written
 	for _, c := range binary.BigEndian.AppendUint64(nil, uint64(end)) {
 		_, err := conn.Write([]byte{c})
 		must(t, err)
@@ -163,7 +164,7 @@ func TestInvalidRocketMQReports(t *testing.T) {
 	master := start(t, t.TempDir(), masterOptions(replication.Options{}))
 	awaitReady(t, master)
 	master.fill(0, 10)
-	end := master.store.Replica().Ends().Written
+	end := parts.Of(master.store).Ends().Written
 	for _, c := range []struct {
 		name    string
 		reports []int64
@@ -200,7 +201,7 @@ func TestIdleRocketMQConnections(t *testing.T) {
 		master := start(t, t.TempDir(), masterOptions(replication.Options{DeadAfter: dead / 4}))
 		awaitReady(t, master)
 		master.fill(0, 10)
-		end := master.store.Replica().Ends().Written
+		end := parts.Of(master.store).Ends().Written
 		silent := dial(t, master)
 		report(t, silent, end)
 		waitfor.True(t, "a connection without a pause", func() bool { return stays(t, dial(t, master), end, dead) })

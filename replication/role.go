@@ -25,7 +25,7 @@ var errRoleEnds = errors.New("this node changes its role")
 func (n *Node) changeRole(next *role) error {
 	n.endRole()
 	n.master.forgetDepartures()
-	if err := n.log.SetRole(n.ctx, getmessage.Slave); err != nil {
+	if err := n.store.SetRole(n.ctx, getmessage.Slave); err != nil {
 		return err
 	}
 	if next.leads { // the records that it copies may not be confirmed

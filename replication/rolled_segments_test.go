@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -26,7 +27,7 @@ func TestSlaveFollowsRolledSegments(t *testing.T) {
 		retain := func(e *end) int64 {
 			_, err := e.store.Retain(t.Context())
 			must(t, err)
-			return e.store.Replica().Ends().Min
+			return parts.Of(e.store).Ends().Min
 		}
 		storetest.Append(t, master.store, "quiet", 0, 0, 5)
 		caughtUp(t, slave, master)
@@ -39,7 +40,7 @@ func TestSlaveFollowsRolledSegments(t *testing.T) {
 			t.Errorf("the slave has received %d bytes", n)
 		}
 		storetest.Await(t, "both have deleted the segment", func() bool {
-			if hours.Load() < 1000 && slave.store.Replica().Ends().Visible == size {
+			if hours.Load() < 1000 && parts.Of(slave.store).Ends().Visible == size {
 				hours.Add(1)
 			}
 			return retain(master) == size && retain(slave) == size

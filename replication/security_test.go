@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/testproc"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
@@ -79,7 +80,7 @@ func TestTLS(t *testing.T) {
 		until(t, master, func(s replication.Status) bool { return s.Counters.Refused > refused })
 		refused = master.node.Status().Counters.Refused
 		s.stop()
-		if got := s.store.Replica().Ends().Written; got != 0 {
+		if got := parts.Of(s.store).Ends().Written; got != 0 {
 			t.Errorf("%s has %d bytes of the log", o.Name, got)
 		}
 	}
@@ -143,7 +144,7 @@ func TestStartingMasterNeedsSecretOfReplica(t *testing.T) {
 	o.Security, o.Listen = ours, "127.0.0.1:0"
 	replica := start(t, t.TempDir(), o)
 	caughtUp(t, replica, master)
-	end := master.store.Replica().Ends().Written
+	end := parts.Of(master.store).Ends().Written
 	master.stop()
 
 	// The master returns with an empty disk.

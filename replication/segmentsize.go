@@ -13,7 +13,7 @@ import (
 
 // hasOtherSegments reports whether two logs have segments of different sizes, and neither can take the other size.
 func (n *Node) hasOtherSegments(h *hello) bool {
-	if h.SegmentSize == 0 || n.log.Ends().Written == 0 || h.SegmentSize == n.log.SegmentSize() {
+	if h.SegmentSize == 0 || n.log.Ends().Written == 0 || h.SegmentSize == n.store.SegmentSize() {
 		return false
 	}
 	partAtFirstRecord := len(h.Epochs) > 0 && n.state.get().Epochs.Shared(h.Epochs, h.End) == 0
@@ -22,12 +22,12 @@ func (n *Node) hasOtherSegments(h *hello) bool {
 
 // takeSegmentSize gives an empty log the segment size of the log that it is about to copy.
 func (c *copier) takeSegmentSize(ctx context.Context, w *welcome) error {
-	log := c.n.log
+	store, log := c.n.store, c.n.log
 	copiesLog := c.purpose == toFollow || w.From < w.End || w.StartOver && w.From > 0 // a blank replica has no size yet
-	if !copiesLog || w.SegmentSize == log.SegmentSize() {
+	if !copiesLog || w.SegmentSize == store.SegmentSize() {
 		return nil
 	}
-	if log.Ends().Written == 0 && len(log.Segments()) > 0 { // a truncation or a crash has left an empty one
+	if log.Ends().Written == 0 && len(store.Segments()) > 0 { // a truncation or a crash has left an empty one
 		if err := log.StartOver(ctx); err != nil {
 			return err
 		}
@@ -41,7 +41,7 @@ func (c *copier) takeSegmentSize(ctx context.Context, w *welcome) error {
 // takeRocketMQSegmentSize gives a log without segments the default size of RocketMQ, whose protocol does not tell the
 // size of the master.
 func (n *Node) takeRocketMQSegmentSize() {
-	if len(n.log.Segments()) == 0 {
+	if len(n.store.Segments()) == 0 {
 		_ = n.log.SetSegmentSize(layout.RocketMQSegmentSize) // fails if the options ask for another size
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
@@ -30,7 +31,7 @@ func TestSegmentSizeIsTheMasters(t *testing.T) {
 	}
 	store, node := follow(t.TempDir(), 0)
 	storetest.AwaitEnds(t, store, "the log of the master", func(e commitlog.Ends) bool {
-		return e.Written >= master.store.Replica().Ends().Written
+		return e.Written >= parts.Of(master.store).Ends().Written
 	})
 	must(t, node.Close())
 	if store.SegmentSize() != segmentSize || len(store.Segments()) < 2 || store.Segments()[0].Size != segmentSize {
@@ -40,9 +41,9 @@ func TestSegmentSizeIsTheMasters(t *testing.T) {
 	refused := func(dir string, size int64, reason string) {
 		t.Helper()
 		store, node := follow(dir, size)
-		had := store.Replica().Ends().Written
+		had := parts.Of(store).Ends().Written
 		waitfor.Text(t, "the state", reason, func() string { return node.Status().State })
-		if now := store.Replica().Ends().Written; now != had {
+		if now := parts.Of(store).Ends().Written; now != had {
 			t.Errorf("the log had %d bytes, and now has %d", had, now)
 		}
 		must(t, node.Close())

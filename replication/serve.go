@@ -136,7 +136,7 @@ func (n *Node) check(h *hello) error {
 	case n.o.Lease != nil && h.ID == n.state.get().ID:
 		return &refusal{Reason: "its store is a copy of this one, with the same identity", Copied: true}
 	case n.hasOtherSegments(h):
-		return fmt.Errorf("its segments have %d bytes, this node's %d", h.SegmentSize, n.log.SegmentSize())
+		return fmt.Errorf("its segments have %d bytes, this node's %d", h.SegmentSize, n.store.SegmentSize())
 	case h.Min < 0 || h.End < h.Min:
 		return fmt.Errorf("its log begins at %d and ends at %d", h.Min, h.End)
 	case h.Purpose != toFollow && h.Purpose != toComplete && h.Purpose != toReplace:

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -89,7 +90,7 @@ func TestSlaveSyncsTheRecordsOfAnEarlierConnection(t *testing.T) {
 			time.Sleep(moment)
 			resume()
 			time.Sleep(moment)
-			if ends := slave.store.Replica().Ends(); g.durability == warmlog.Flushed && ends.Durable < ends.Written {
+			if ends := parts.Of(slave.store).Ends(); g.durability == warmlog.Flushed && ends.Durable < ends.Written {
 				t.Errorf("a Flushed slave without a master reports records that it has not synced: %+v", ends)
 			}
 			slave.connect()
@@ -177,7 +178,7 @@ func TestSlaveCopiesTheRefusedRecordOnceItsDiskHasSpace(t *testing.T) {
 		g := startGroup(t, groupOptions{size: 2})
 		master, slave := g.members[0], g.members[1]
 		slave.fillDisk()
-		g.await("a full disk", func() bool { return errors.Is(slave.store.Replica().Writable(), warmlog.ErrNoSpace) })
+		g.await("a full disk", func() bool { return errors.Is(parts.Of(slave.store).Writable(), warmlog.ErrNoSpace) })
 		must(t, master.send(10))
 		time.Sleep(time.Second)
 		if len(slave.lacks()) != 1 {

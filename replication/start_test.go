@@ -10,6 +10,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -156,7 +157,7 @@ func TestEarlyDeletionSparesMessagesOfNextMaster(t *testing.T) {
 		master := start(t, shortened(t, dir, 10), detached("master"))
 		slave := start(t, shortened(t, dir, 10), detached("slave"))
 		early := []warmlog.Deletion{{Topic: "orders", Position: end}}
-		must(t, errors.Join(master.store.Replica().ApplyDeletions(early), slave.store.Replica().ApplyDeletions(early)))
+		must(t, errors.Join(parts.Of(master.store).ApplyDeletions(early), parts.Of(slave.store).ApplyDeletions(early)))
 		must(t, master.node.Promote(t.Context(), false))
 		master.fill(0, 60)
 		must(t, slave.node.Follow(t.Context(), replication.At(master.node.Address().String())))
@@ -176,7 +177,7 @@ func TestEarlyDeletionOutlastsConnection(t *testing.T) {
 		master := start(t, dir, masterOptions(replication.Options{}))
 		must(t, master.store.DeleteTopic(t.Context(), "orders"))
 		master.fill(0, 6)
-		must(t, slave.store.Replica().ApplyDeletions(master.store.Deletions()))
+		must(t, parts.Of(slave.store).ApplyDeletions(master.store.Deletions()))
 		must(t, slave.node.Follow(t.Context(), replication.At(master.node.Address().String())))
 		until(t, slave, func(s replication.Status) bool { return s.Visible == master.node.Status().Written })
 		must(t, slave.store.Dispatch(t.Context()))

@@ -43,7 +43,7 @@ func (n *Node) startOver(ctx context.Context, w *welcome) error {
 	if isArchived && !n.parts.Queues.Sources().IsSource() { // a source may be meant to outlast the archive
 		gap = layout.Gap{}
 	}
-	gap.Time = n.log.Now().UnixMilli()
+	gap.Time = n.store.Now().UnixMilli()
 	if gap.KeptTo > 0 {
 		return n.startOverKeeping(ctx, gap, w.From)
 	}
@@ -83,7 +83,7 @@ func (n *Node) recordGap(gap layout.Gap, begin int64) error {
 }
 
 // demand returns what the limits of this node keep of a log that it copies from the start.
-func (n *Node) demand() retention.Demand { return n.parts.Retention.Demand(n.log.Now().UnixMilli()) }
+func (n *Node) demand() retention.Demand { return n.parts.Retention.Demand(n.store.Now().UnixMilli()) }
 
 // placeAnew completes the welcome of a node that starts over.
 func (n *Node) placeAnew(h *hello, w *welcome) {

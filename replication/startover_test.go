@@ -34,7 +34,7 @@ func (m *machine) retain() int64 {
 	must(t, m.store.Dispatch(t.Context()))
 	_, err := m.store.Retain(t.Context())
 	must(t, err)
-	return m.store.Replica().Ends().Min
+	return parts.Of(m.store).Ends().Min
 }
 
 // appendSegments lets a master append to a topic until it has begun so many further segments.
@@ -42,8 +42,8 @@ func (m *machine) appendSegments(topic string, count int64) {
 	t := m.g.t
 	t.Helper()
 	m.g.ledger.forget(0) // the limits may delete them
-	end := (m.store.Replica().Ends().Written/groupSegment + count) * groupSegment
-	for m.store.Replica().Ends().Written <= end {
+	end := (parts.Of(m.store).Ends().Written/groupSegment + count) * groupSegment
+	for parts.Of(m.store).Ends().Written <= end {
 		_, err := m.store.Append(t.Context(), storetest.Message(topic, 0, 0, groupSegment/5))
 		must(t, err)
 	}
@@ -177,7 +177,7 @@ func TestStartOverKeepsWhatTheOwnLimitsWouldKeep(t *testing.T) {
 			row.limits.Interval = day
 			slave.retention, slave.clockAhead = row.limits, row.clockAhead
 			slave.start()
-			master.g.await("the start-over", func() bool { return slave.store.Replica().Ends().Min > 4*groupSegment })
+			master.g.await("the start-over", func() bool { return parts.Of(slave.store).Ends().Min > 4*groupSegment })
 			time.Sleep(2 * time.Second)
 			slave.wantKept(row.kept...)
 		}))
@@ -267,7 +267,7 @@ func TestSlaveKeepsItsLogUntilItCanRecordTheStartOver(t *testing.T) {
 		must(t, os.Mkdir(obstacle, 0o700))
 		slave.connect()
 		time.Sleep(longWait)
-		if ends := slave.store.Replica().Ends(); ends.Min != 0 || ends.Failed != nil || len(slave.lossNotes()) > 0 {
+		if ends := parts.Of(slave.store).Ends(); ends.Min != 0 || ends.Failed != nil || len(slave.lossNotes()) > 0 {
 			t.Fatalf("the log has %+v, and there are the notes %q", ends, slave.lossNotes())
 		}
 		must(t, os.Remove(obstacle))

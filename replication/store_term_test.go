@@ -10,7 +10,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/base/private"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/memlease"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
@@ -18,7 +18,7 @@ import (
 	"github.com/warmlog/warmlog/replication"
 )
 
-// Timers, groups and transactions append with Replica.Submit. They decide within one term of the store.
+// Timers, groups and transactions append with Submit. They decide within one term of the store.
 
 // The master loses a submitted record to a fail-over, and leads again with a log that has grown beyond it.
 func TestSubmitOfAnEarlierTermIsNeitherWrittenNorAcknowledged(t *testing.T) {
@@ -27,12 +27,12 @@ func TestSubmitOfAnEarlierTermIsNeitherWrittenNorAcknowledged(t *testing.T) {
 		t.Run(fmt.Sprint("Acks ", acks), inBubble(func(t *testing.T) {
 			g := startGroup(t, groupOptions{size: 3, acks: acks})
 			a, b, c := g.members[0], g.members[1], g.members[2]
-			log := a.store.Replica()
+			log := parts.Of(a.store)
 			term := log.Term()
 			a.cut(b, c)
-			_, wait, err := log.Submit(t.Context(), term, warmlog.Ordinary, anyMessage())
+			_, wait, err := log.Submit(t.Context(), work.Class{}, term, anyMessage())
 			must(t, err)
-			if err := wait(t.Context()); !errors.Is(err, unconfirmed) {
+			if err := wait(t.Context(), work.Class{}); !errors.Is(err, unconfirmed) {
 				t.Errorf("a record that no slave has: %v", err)
 			}
 			must(t, b.promote(false))
@@ -42,11 +42,11 @@ func TestSubmitOfAnEarlierTermIsNeitherWrittenNorAcknowledged(t *testing.T) {
 			must(t, a.promote(false))
 			g.converge(a, b, c)
 
-			if err := wait(t.Context()); !errors.Is(err, warmlog.ErrRole) {
+			if err := wait(t.Context(), work.Class{}); !errors.Is(err, warmlog.ErrRole) {
 				t.Errorf("a record that was truncated: %v", err)
 			}
 			end := log.Ends().Written
-			_, _, err = log.Submit(t.Context(), term, warmlog.Ordinary, anyMessage())
+			_, _, err = log.Submit(t.Context(), work.Class{}, term, anyMessage())
 			if grown := log.Ends().Written - end; !errors.Is(err, warmlog.ErrRole) || grown != 0 {
 				t.Errorf("a record of the earlier term: %v; the log has grown by %d bytes", err, grown)
 			}
@@ -56,15 +56,16 @@ func TestSubmitOfAnEarlierTermIsNeitherWrittenNorAcknowledged(t *testing.T) {
 
 func TestSubmitWaitsForTheDiskOfAFlushedMaster(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		log := startGroup(t, groupOptions{size: 1, durability: warmlog.Flushed}).members[0].store.Replica()
+		store := startGroup(t, groupOptions{size: 1, durability: warmlog.Flushed}).members[0].store
+		log := parts.Of(store)
 		gate := &syncGate{open: make(chan struct{})}
-		log.Observe(gate)
+		store.Observe(gate)
 		defer close(gate.open)
 		submit := func() func(context.Context) error {
-			_, wait, err := log.Submit(t.Context(), log.Term(), warmlog.Ordinary, anyMessage())
+			_, wait, err := log.Submit(t.Context(), work.Class{}, log.Term(), anyMessage())
 			must(t, err)
 			synctest.Wait()
-			return wait
+			return func(ctx context.Context) error { return wait(ctx, work.Class{}) }
 		}
 		submit() // its sync holds up the next one
 		wantDeadline(t, "the wait for a record that is not synced", submit())
@@ -73,9 +74,9 @@ func TestSubmitWaitsForTheDiskOfAFlushedMaster(t *testing.T) {
 
 // submitOptional appends a record that needs no slaves while too few are in sync, like the receipt of a pop.
 func (m *machine) submitOptional() (wait func() error) {
-	t, log, class := m.g.t, m.store.Replica(), work.Class{ReplicasOptional: true}
+	t, log, class := m.g.t, parts.Of(m.store), work.Class{ReplicasOptional: true}
 	t.Helper()
-	_, waitAs, err := private.Of(log.Store).Submit(t.Context(), class, log.Term(), anyMessage())
+	_, waitAs, err := log.Submit(t.Context(), class, log.Term(), anyMessage())
 	must(t, err)
 	return func() error { return waitAs(t.Context(), class) }
 }
@@ -110,7 +111,7 @@ func TestOptionalWriteNeedsTheLease(t *testing.T) {
 func TestLogOfAMasterIsNeitherCopiedToNorTruncated(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		g := startGroup(t, groupOptions{size: 1})
-		log := g.members[0].store.Replica()
+		log := parts.Of(g.members[0].store)
 		for name, err := range map[string]error{
 			"AppendRaw": log.AppendRaw(t.Context(), log.Ends().Written, make([]byte, 100)),
 			"Truncate":  log.Truncate(t.Context(), 0),
@@ -131,17 +132,18 @@ func TestStoreBecomesAMasterOnlyWithWholeBatches(t *testing.T) {
 		at, err := source.Put(t.Context(), warmlog.PutOptions{Durability: warmlog.Written}, anyMessage(), anyMessage())
 		must(t, err)
 		first := make([]byte, at[0].Size)
-		_, err = source.Replica().ReadRaw(0, first)
+		_, err = parts.Of(source).ReadRaw(0, first)
 		must(t, err)
 
 		o := storeOptions
 		o.Durability = warmlog.Flushed
-		log := storetest.Create(t, t.TempDir(), o).Replica()
+		store := storetest.Create(t, t.TempDir(), o)
+		log := parts.Of(store)
 		must(t, log.AppendRaw(t.Context(), 0, first))
 		if ends := log.Ends(); ends.Durable != ends.Written {
 			t.Errorf("the copy is synced up to %d of %d", ends.Durable, ends.Written)
 		}
-		must(t, log.SetRole(t.Context(), getmessage.Master))
+		must(t, store.SetRole(t.Context(), getmessage.Master))
 		if end := log.Ends().Written; end != 0 {
 			t.Errorf("the master keeps %d bytes of the batch", end)
 		}

@@ -82,11 +82,11 @@ func (s *server) sendRecords(ctx context.Context, f *feed, ends *commitlog.Ends)
 	} else {
 		s.flight.add(ends.Written)
 	}
-	segment := f.next / s.n.log.SegmentSize()
+	segment := f.next / s.n.store.SegmentSize()
 	if err := f.block(ctx, ends.Written, *ends); err != nil {
 		return err
 	}
-	if f.next/s.n.log.SegmentSize() > segment { // before the slave can be full
+	if f.next/s.n.store.SegmentSize() > segment { // before the slave can be full
 		s.n.parts.Retention.FollowEnd()
 	}
 	return nil

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/base/private"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/replication"
@@ -18,9 +18,9 @@ var optionalReplicas = work.Class{ReplicasOptional: true}
 
 // submitAs writes a message, and returns its wait.
 func (m *machine) submitAs(class work.Class) (wait func(context.Context, work.Class) error) {
-	t, replica := m.g.t, m.store.Replica()
+	t, replica := m.g.t, parts.Of(m.store)
 	t.Helper()
-	_, wait, err := private.Of(replica.Store).Submit(t.Context(), class, replica.Term(), anyMessage())
+	_, wait, err := replica.Submit(t.Context(), class, replica.Term(), anyMessage())
 	must(t, err)
 	return wait
 }
@@ -30,7 +30,7 @@ func TestSubmitFailsInAnotherTerm(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		g := startGroup(t, groupOptions{size: 2, acks: 1})
 		master := g.members[0]
-		replica := master.store.Replica()
+		replica := parts.Of(master.store)
 		term, wait := replica.Term(), master.submitAs(work.Class{})
 		must(t, g.members[1].promote(false))
 		g.converge(g.members...)
@@ -39,7 +39,7 @@ func TestSubmitFailsInAnotherTerm(t *testing.T) {
 		if err := wait(t.Context(), work.Class{}); !errors.Is(err, warmlog.ErrRole) {
 			t.Errorf("the wait: %v", err)
 		}
-		_, _, err := replica.Submit(t.Context(), term, warmlog.Ordinary, anyMessage())
+		_, _, err := replica.Submit(t.Context(), work.Class{}, term, anyMessage())
 		if !errors.Is(err, warmlog.ErrRole) {
 			t.Errorf("the write: %v", err)
 		}

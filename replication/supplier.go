@@ -52,7 +52,7 @@ func (n *Node) serveSupplier(l *link, them *hello) error {
 	n.connections.remove(l.conn) // each slave has one, so they need no limit of their own
 	reads := min(max(them.Reads, minReads), maxReads)
 	s := &supplier{
-		link: l, store: t.store, maxSize: remote.MaxBytes + n.log.SegmentSize(), ended: make(chan struct{}),
+		link: l, store: t.store, maxSize: remote.MaxBytes + n.store.SegmentSize(), ended: make(chan struct{}),
 		slots: make(chan struct{}, reads), requests: make(chan read, reads), waiting: map[uint64]chan supplied{},
 	}
 	defer close(s.ended)

@@ -218,7 +218,7 @@ var supplyBuffers = sync.Pool{New: func() any { return new([]byte) }}
 func (s *supplying) answer(ctx context.Context, r *read) {
 	buffer := supplyBuffers.Get().(*[]byte)
 	defer supplyBuffers.Put(buffer)
-	a, err := s.n.parts.Supply(ctx, r.request(), (*buffer)[:0])
+	a, err := s.n.parts.Supplier.Supply(ctx, r.request(), (*buffer)[:0])
 	if err != nil {
 		_ = s.send(ctx, readHead{ID: r.ID, Error: err.Error()}, nil)
 		return

@@ -10,7 +10,7 @@ import "github.com/warmlog/warmlog/internal/files/commitlog"
 // tail returns the end of a log whose last epoch is this node's own, or nil.
 func (n *Node) tail(ends commitlog.Ends) *logRange {
 	st := n.state.get()
-	inSegment := ends.Written % n.log.SegmentSize()
+	inSegment := ends.Written % n.store.SegmentSize()
 	// At the end of a segment, the range may have only the zeros of a blank.
 	if st.Own != st.Epochs.Last().ID || ends.Written <= ends.Min || inSegment == 0 {
 		return nil
@@ -47,7 +47,7 @@ func (n *Node) recognize(h *hello, es epochs) {
 		return
 	}
 	from := max(shared, h.Min, n.log.Ends().Min)
-	for _, d := range n.log.Deletions() {
+	for _, d := range n.store.Deletions() {
 		if d.Position >= from {
 			h.End = min(h.End, d.Position)
 		}

@@ -13,8 +13,8 @@ func TestOnlyTheBytesAtTheEndOfALogProveItsHistory(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, openEmpty(t), Options{})
 	waitfor.Call(t, "the master", n.Ready)
-	for n.log.Ends().Written <= n.log.SegmentSize() {
-		_, err := n.log.Append(t.Context(), storetest.Message("orders", 0, 0, 1000))
+	for n.log.Ends().Written <= n.store.SegmentSize() {
+		_, err := n.store.Append(t.Context(), storetest.Message("orders", 0, 0, 1000))
 		storetest.Must(t, err)
 	}
 	ends := n.log.Ends()
@@ -33,7 +33,7 @@ func TestOnlyTheBytesAtTheEndOfALogProveItsHistory(t *testing.T) {
 	if n.contains(empty, ends.Written) {
 		t.Error("an empty range counts")
 	}
-	ends.Written = n.log.SegmentSize()
+	ends.Written = n.store.SegmentSize()
 	if blank := n.tail(ends); blank != nil {
 		t.Errorf("the end of a segment has the tail %+v", blank)
 	}

@@ -61,8 +61,8 @@ const maxTombstones = 256 << 20
 // limitTombstones moves the tombstones that a new master has received in advance back to the end of its log. The store
 // does that when it becomes the master. Slaves can connect before, and would keep the higher positions.
 func (n *Node) limitTombstones() error {
-	list, end := n.log.Deletions(), n.log.Ends().Written
-	if n.log.Role() == getmessage.Master || len(list) == 0 || list[len(list)-1].Position <= end {
+	list, end := n.store.Deletions(), n.log.Ends().Written
+	if n.store.Role() == getmessage.Master || len(list) == 0 || list[len(list)-1].Position <= end {
 		return nil
 	}
 	return n.log.Truncate(n.ctx, end)
@@ -75,7 +75,7 @@ func (s *server) sendTombstones(w *welcome) error {
 	if !s.them.Adopts || w.StartOver || !continues {
 		return nil
 	}
-	list := s.n.log.Deletions()
+	list := s.n.store.Deletions()
 	w.TombstonesFrom = new(s.n.log.Ends().Min) // after the list, whose tombstones expire with the log
 	for part := range slices.Chunk(list, numberingRows) {
 		if err := s.link.sendJSON(kindDeletions, part); err != nil {
@@ -124,13 +124,13 @@ func (c *copier) compareTombstones(w *welcome) {
 	c.corrections, c.awaitsAnnouncement = nil, w.TombstonesFrom == nil && !w.StartOver
 	if w.TombstonesFrom != nil && !w.StartOver {
 		c.tombstones.From, c.tombstones.To = *w.TombstonesFrom, never
-		c.corrections = c.tombstones.corrections(c.n.log.Deletions(), c.n.log.Ends().Min, w.From)
+		c.corrections = c.tombstones.corrections(c.n.store.Deletions(), c.n.log.Ends().Min, w.From)
 	}
 }
 
 // restoresQueues reports whether the start of a copy takes a deletion back.
 func (c *copier) restoresQueues(w *welcome) bool {
-	own := c.n.log.Deletions()
+	own := c.n.store.Deletions()
 	return len(c.corrections) > 0 || len(own) > 0 && own[len(own)-1].Position > w.From
 }
 
@@ -183,5 +183,5 @@ func (c *copier) adoptAnnouncement(ctx context.Context) error {
 		return nil
 	}
 	ends := n.log.Ends()
-	return n.adoptTombstones(ctx, theirs.corrections(n.log.Deletions(), ends.Min, ends.Written+1))
+	return n.adoptTombstones(ctx, theirs.corrections(n.store.Deletions(), ends.Min, ends.Written+1))
 }

@@ -19,7 +19,7 @@ func (n *Node) introduceWanting(l *link, why purpose, what want) (nonce []byte, 
 		return nil, err
 	}
 	report := n.driver.view().report
-	ends, size, st := n.log.Ends(), n.log.SegmentSize(), n.state.get()
+	ends, size, st := n.log.Ends(), n.store.SegmentSize(), n.state.get()
 	report.Log.Epochs = nil
 	if ends.Written <= ends.Min {
 		size = 0

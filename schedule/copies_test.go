@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -46,7 +47,7 @@ func TestAppendsToTheJournalAreRefused(t *testing.T) {
 	is(t, err, warmlog.ErrInvalid)
 	_, err = n.store.Put(ctx, warmlog.PutOptions{Durability: warmlog.Written}, &message.Message{Topic: "other"}, m)
 	is(t, err, warmlog.ErrInvalid)
-	n.store.AppendAsync(m, warmlog.Written, func(_ warmlog.Appended, refusal error) { err = refusal })
+	parts.Of(n.store).AppendAsync(m, false, func(_ parts.Appended, refusal error) { err = refusal })
 	is(t, err, warmlog.ErrInvalid)
 	n.restart()
 	n.expect(5, 0, "late")

@@ -207,9 +207,9 @@ func TestTimersOfLostSegmentAreReported(t *testing.T) {
 
 // appendForeign appends to the journal's topic, as any program could with release 0.2.
 func (n *node) appendForeign(m *message.Message) {
-	r := n.store.Replica()
+	r := parts.Of(n.store)
 	m.Topic = warmlog.JournalTopic
-	_, _, err := r.Submit(ctx, r.Term(), warmlog.Ordinary, m)
+	_, _, err := r.Submit(ctx, work.Class{}, r.Term(), m)
 	must(n.t, err)
 }
 
@@ -250,7 +250,7 @@ func TestAppendToTheJournalIsRefused(t *testing.T) {
 	_, err = n.store.Put(ctx, warmlog.PutOptions{}, &message.Message{Topic: "out"}, m)
 	is(t, err, warmlog.ErrInvalid)
 	result := make(chan error, 1)
-	n.store.AppendAsync(m, warmlog.StoreDefault, func(_ warmlog.Appended, err error) { result <- err })
+	parts.Of(n.store).AppendAsync(m, false, func(_ parts.Appended, err error) { result <- err })
 	is(t, <-result, warmlog.ErrInvalid)
 }
 

@@ -28,7 +28,7 @@ func TestDeletionOfATopicThatHasOnlyWaitingMessages(t *testing.T) {
 			slaveOptions := o
 			slaveOptions.Role = getmessage.Slave
 			n := start(master.t, slaveOptions)
-			must(n.t, n.store.Replica().ApplyDeletions(master.store.Deletions()))
+			must(n.t, parts.Of(n.store).ApplyDeletions(master.store.Deletions()))
 			n.copyFrom(master)
 			must(n.t, n.store.SetRole(ctx, getmessage.Master))
 			return n

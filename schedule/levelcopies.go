@@ -84,7 +84,7 @@ func (s *Scheduler) isDeliveredByRocketMQ(l *level, d delayed) bool {
 // holdNewMessages makes the keep point of the journal cover the messages that are appended from now on. So slaves and
 // reopened stores keep a delayed message, even if the master is killed directly after its append.
 func (s *Scheduler) holdNewMessages() {
-	replica := s.store.Replica()
+	replica := parts.Of(s.store)
 	term := replica.Term()
 	if s.covered.Load() == term {
 		return

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/node/journal"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
@@ -95,7 +96,7 @@ func (s *Scheduler) progressOf(l *level, next int64) int64 {
 	if l.firstCopy == work.Nothing {
 		return next
 	}
-	offset, _ := s.store.Replica().QueueOffset(s.ctx, message.ScheduleTopic, l.queue, l.firstCopy) // 0 if unknown
+	offset, _ := parts.Of(s.store).QueueOffset(s.ctx, message.ScheduleTopic, l.queue, l.firstCopy) // 0 if unknown
 	return min(offset, next)
 }
 

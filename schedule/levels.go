@@ -126,7 +126,7 @@ func (s *Scheduler) openLevels() error {
 		return err
 	}
 	s.dropLevels()
-	s.term, s.lastNow = term, s.store.Replica().Ends().Time
+	s.term, s.lastNow = term, parts.Of(s.store).Ends().Time
 	slices.Sort(queues)
 	for _, queue := range slices.Compact(queues) {
 		delay := delays[min(int(queue), len(delays)-1)].Milliseconds()
@@ -269,7 +269,7 @@ func (l *level) capped(d delayed) int64 {
 
 // capLevel makes all present messages of a level due after its delay at the latest, unless an earlier cap still waits.
 func (s *Scheduler) capLevel(l *level) {
-	end := s.store.Replica().Ends().Written
+	end := parts.Of(s.store).Ends().Written
 	now := s.store.Now().UnixMilli()
 	if l.cappedBelow > 0 && now < l.cappedDue && l.cappedDue <= now+l.delay {
 		return

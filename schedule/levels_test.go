@@ -15,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/store/health"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -212,7 +213,7 @@ func TestCopiesOfLevelAreExactAfterEveryTruncation(t *testing.T) {
 		}
 		must(t, n.store.SetRole(ctx, getmessage.Slave))
 		n.Wake()
-		must(t, n.store.Replica().Truncate(ctx, records[cut]))
+		must(t, parts.Of(n.store).Truncate(ctx, records[cut]))
 		must(t, n.store.SetRole(ctx, getmessage.Master))
 		n.expect(1, 0, "a", "b")
 	}

@@ -12,15 +12,15 @@ import (
 	"testing"
 	"time"
 
-	"go.uber.org/goleak"
-
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule"
+	"go.uber.org/goleak"
 )
 
 func TestMain(m *testing.M) {
@@ -108,11 +108,11 @@ func (n *node) expect(now, from int64, want ...string) {
 func (n *node) copyFrom(master *node) {
 	for buf := make([]byte, master.store.SegmentSize()); ; {
 		at := n.store.Stats().Written
-		size, err := master.store.Replica().ReadRaw(at, buf)
+		size, err := parts.Of(master.store).ReadRaw(at, buf)
 		if must(n.t, err); size == 0 {
 			return
 		}
-		must(n.t, n.store.Replica().AppendRaw(ctx, at, buf[:size]))
+		must(n.t, parts.Of(n.store).AppendRaw(ctx, at, buf[:size]))
 	}
 }
 
@@ -189,7 +189,7 @@ func TestDeliveryIsExactAfterEveryTruncation(t *testing.T) {
 		must(t, n.store.SetRole(ctx, getmessage.Slave))
 		n.seconds.Store(0)
 		n.Wake()
-		must(t, n.store.Replica().Truncate(ctx, records[cut]))
+		must(t, parts.Of(n.store).Truncate(ctx, records[cut]))
 		must(t, n.store.SetRole(ctx, getmessage.Master))
 		n.fill(1) // follows a mark without its message
 		must(t, n.Close())
@@ -273,10 +273,10 @@ func TestWaitingMessagesAboveMaxBytesAreNotCopiedForever(t *testing.T) {
 
 func TestDeliveryAboveHighWatermarkIsNotRepeated(t *testing.T) {
 	n, late := start(t, warmlog.Options{}), errors.New("no replica")
-	r := n.store.Replica()
+	r := parts.Of(n.store)
 	n.at(1, "a")
 	must(t, r.SetVisibleLimit(r.Ends().Written))
-	r.SetReplicas(func() error { return nil }, func(context.Context, int64) (int, error) { return 0, late })
+	r.SetReplicas(func() error { return nil }, func(context.Context, int64) (int, error) { return 0, late }, nil)
 	_, err := n.At(ctx, &message.Message{Topic: "out", Body: []byte("b")}, second(1))
 	is(t, err, late)
 	n.expect(1, 0)

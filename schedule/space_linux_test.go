@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -130,9 +131,9 @@ func TestSlaveWithASmallDiskFollowsBesideTimers(t *testing.T) {
 		master.fill(8)
 		master.retain()
 		for at := slave.store.Stats().Written; at < master.store.Stats().Written; at = slave.store.Stats().Written {
-			size, err := master.store.Replica().ReadRaw(at, block)
+			size, err := parts.Of(master.store).ReadRaw(at, block)
 			must(t, err)
-			must(t, slave.store.Replica().AppendRaw(ctx, at, block[:size]))
+			must(t, parts.Of(slave.store).AppendRaw(ctx, at, block[:size]))
 			slave.retain()
 		}
 	}
@@ -169,7 +170,7 @@ func TestTimersCountTwiceAndAreRefusedFirst(t *testing.T) {
 		if timers*size < disk*43/100 {
 			t.Errorf("only %d timers are accepted", timers)
 		}
-		must(t, n.store.Replica().Writable())
+		must(t, parts.Of(n.store).Writable())
 		if orders := untilRefused(t, n.order); orders < 500 {
 			t.Errorf("only %d orders are accepted after the timers", orders)
 		}

@@ -175,7 +175,9 @@ func (a *app) appendLines(ctx context.Context, store *warmlog.Store, input *inpu
 			acks.add(r, warmlog.Appended{}, err)
 			continue
 		}
-		store.AppendAsync(&m, warmlog.StoreDefault, func(at warmlog.Appended, err error) { acks.add(r, at, err) })
+		parts.Of(store).AppendAsync(&m, false, func(at parts.Appended, err error) {
+			acks.add(r, warmlog.Appended(at), err)
+		})
 	}
 	return read, nil
 }

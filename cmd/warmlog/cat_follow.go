@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 	"golang.org/x/sys/unix"
 )
@@ -55,14 +56,14 @@ func (p *printer) follow(ctx context.Context, dir string, f *catFlags) error {
 	if err != nil {
 		return err
 	}
-	for item, err := range store.FollowLogFrom(ctx, warmlog.PositionAt(end)) {
+	for v, err := range parts.Of(store).FollowLog(ctx, end) {
 		switch {
 		case errors.Is(err, warmlog.ErrGone):
 			p.note("retention has deleted a part of the log before cat has read it; messages may be missing")
 		case errors.Is(err, warmlog.ErrBeyond):
 			p.note("the log was truncated; printed messages may be lost, or come again")
-		case err != nil || selection.includes(&item.View):
-			if err := p.print(&item.View, err); err != nil {
+		case err != nil || selection.includes(v):
+			if err := p.print(v, err); err != nil {
 				return err
 			}
 			if err := p.deliver(); err != nil {

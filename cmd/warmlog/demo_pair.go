@@ -8,6 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/routing"
 )
@@ -55,7 +56,7 @@ func withDemoPair(
 }
 
 // end returns the high watermark of a node.
-func (p demoPair) end(id int64) int64 { return p[id].Replica().Ends().Visible }
+func (p demoPair) end(id int64) int64 { return parts.Of(p[id]).Ends().Visible }
 
 // awaitSlave waits until the slave has the whole log. It fails if the slave stops copying.
 func (p demoPair) awaitSlave(ctx context.Context) error {

@@ -15,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/broker/takeover"
 	"github.com/warmlog/warmlog/internal/node/offsets"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/offline"
 )
@@ -72,7 +73,7 @@ inspect then shows its size, its queues, its branches, and the times for restore
 }
 
 func (a *app) runInspect(ctx context.Context, store *warmlog.Store) error {
-	if err := store.Replica().IgnoreWatermark(ctx); err != nil {
+	if err := parts.Of(store).IgnoreWatermark(ctx); err != nil {
 		return err
 	}
 	info, err := offline.Inspect(ctx, store)

@@ -11,13 +11,14 @@ import (
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/node/workgroups"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/trim"
 	"github.com/warmlog/warmlog/progress"
 )
 
 // lagsOfStore prints the lags in a read-only store.
 func (a *app) lagsOfStore(ctx context.Context, store *warmlog.Store, f *lagsFlags) error {
-	if err := store.Replica().IgnoreWatermark(ctx); err != nil {
+	if err := parts.Of(store).IgnoreWatermark(ctx); err != nil {
 		return err
 	}
 	lags, workers, err := a.readProgress(ctx, store)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/offline"
 )
@@ -67,7 +68,7 @@ func (a *app) runVerify(ctx context.Context, dir string, o warmlog.Options) erro
 		return err
 	}
 	defer store.Close()
-	if err := store.Replica().IgnoreWatermark(ctx); err != nil {
+	if err := parts.Of(store).IgnoreWatermark(ctx); err != nil {
 		return err
 	}
 	v, err := offline.Verify(ctx, store, b.update, report)

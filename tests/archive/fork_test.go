@@ -103,7 +103,7 @@ func TestStoreThatStartsOverForgetsItsTrims(t *testing.T) {
 	table, queue := parts.Of(r.Store).Queues.Sources(), consumequeue.Named{Topic: "orders"}
 	table.Advance(sources.Report{At: 9 * segment, Firsts: map[consumequeue.Named]int64{queue: 13}})
 	before := table.Trimmed(queue)
-	must(t, r.Replica().StartOver(t.Context()))
+	must(t, parts.Of(r).StartOver(t.Context()))
 	if after := table.Trimmed(queue); before != 13 || after != 0 {
 		t.Errorf("the queue is trimmed below %d, and then below %d", before, after)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 )
 
@@ -54,7 +55,7 @@ func TestSearchByTimeReturnsNoOffsetOfAQueueThatWasEmptiedMeanwhile(t *testing.T
 		"deletion": func(t *testing.T, r *rig) { must(t, r.DeleteTopic(t.Context(), "a")) },
 		"start over": func(t *testing.T, r *rig) {
 			must(t, r.SetRole(t.Context(), getmessage.Slave))
-			must(t, r.Replica().StartOver(t.Context()))
+			must(t, parts.Of(r).StartOver(t.Context()))
 		},
 	}
 	bubble.Each(t, removals, func(t *testing.T, remove func(*testing.T, *rig)) {

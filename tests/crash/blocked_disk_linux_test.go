@@ -23,6 +23,7 @@ import (
 	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -204,7 +205,7 @@ func (r *traffic) progress(call string, isFirst bool) error {
 	if err := r.round(blockedSegment >> 10); err != nil || isOfLog(call) {
 		return err
 	}
-	return r.store.Replica().Flush(r.ctx, r.store.Stats().Written)
+	return parts.Of(r.store).Flush(r.ctx, r.store.Stats().Written)
 }
 
 // fillQueues appends a message to each of some queues of a topic.
@@ -272,7 +273,7 @@ func TestLogIsSyncedDuringBlockedBackgroundCheckpoint(t *testing.T) {
 			if err := r.round(1); err != nil || call != "fsync warmlog/state" {
 				return err
 			}
-			log := r.store.Replica()
+			log := parts.Of(r.store)
 			end := log.Ends().Written
 			return log.Await(r.ctx, func() bool { return log.Ends().Durable >= end })
 		}, func() (err error) {
@@ -332,7 +333,7 @@ func TestTrafficWhileTheReserveShrinks(t *testing.T) {
 	inChild(t, func() string { return disktest.Tmpfs.New(t, 32) }, func(b *blocker) {
 		s := storetest.Create(t, b.dir, warmlog.Options{SegmentSize: 1 << 20})
 		appendWithHeadroom := func() error {
-			s.Replica().SetHeadroom(1 << 20)
+			parts.Of(s).Appender.Headroom.Store(1 << 20)
 			_, err := s.Append(t.Context(), &message.Message{Topic: "orders", Body: []byte("body")})
 			return err
 		}
@@ -343,7 +344,7 @@ func TestTrafficWhileTheReserveShrinks(t *testing.T) {
 			}
 			return appendWithHeadroom()
 		}, func() error {
-			s.Replica().SetHeadroom(0)
+			parts.Of(s).Appender.Headroom.Store(0)
 			return nil
 		}, "fsync warmlog/reserve/log")
 	})
@@ -354,7 +355,7 @@ func TestSlaveShowsMessagesDuringBlockedCheckpoint(t *testing.T) {
 		ctx, o := t.Context(), warmlog.Options{SegmentSize: 1 << 20}
 		master := storetest.Create(t, filepath.Join(b.dir, "master"), o)
 		o.Role = getmessage.Slave
-		slave := storetest.Create(t, filepath.Join(b.dir, "slave"), o).Replica()
+		slave := storetest.Create(t, filepath.Join(b.dir, "slave"), o)
 		var mu sync.Mutex
 		copyOne := func(string, bool) error {
 			mu.Lock()
@@ -364,9 +365,9 @@ func TestSlaveShowsMessagesDuringBlockedCheckpoint(t *testing.T) {
 				return err
 			}
 			record := make([]byte, at.Size)
-			_, err = master.Replica().ReadRaw(at.PhysicalOffset, record)
-			err = cmp.Or(err, slave.AppendRaw(ctx, at.PhysicalOffset, record))
-			err = cmp.Or(err, slave.SetVisibleLimit(at.PhysicalOffset+int64(at.Size)))
+			_, err = parts.Of(master).ReadRaw(at.PhysicalOffset, record)
+			err = cmp.Or(err, parts.Of(slave).AppendRaw(ctx, at.PhysicalOffset, record))
+			err = cmp.Or(err, parts.Of(slave).SetVisibleLimit(at.PhysicalOffset+int64(at.Size)))
 			if _, end, _ := slave.QueueBounds(ctx, "orders", 0); err == nil && end != at.QueueOffset+1 {
 				err = fmt.Errorf("the queue of the slave ends at %d, want %d", end, at.QueueOffset+1)
 			}
@@ -390,7 +391,7 @@ func TestBlockedSyncOfTheLogStopsAppendsOnlyAtMaxUnsynced(t *testing.T) {
 			for err == nil {
 				err = r.deliver(1)
 			}
-			if ends := r.store.Replica().Ends(); errors.Is(err, warmlog.ErrBusy) && ends.Written-ends.Durable > limit {
+			if ends := parts.Of(r.store).Ends(); errors.Is(err, warmlog.ErrBusy) && ends.Written-ends.Durable > limit {
 				return nil
 			}
 			return err

@@ -16,6 +16,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/archive"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/oncetest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
@@ -266,12 +267,12 @@ func (p *producer) append(off int64, n int) (placed int64, err error) {
 	var mu sync.Mutex
 	for range 1 + n%30 {
 		group.Add(1)
-		p.s.AppendAsync(crashMessage(p.id, off+placed), d, func(r warmlog.Appended, failed error) {
+		parts.Of(p.s).AppendAsync(crashMessage(p.id, off+placed), d == warmlog.Flushed, func(r parts.Appended, failed error) {
 			defer group.Done()
 			mu.Lock()
 			defer mu.Unlock()
 			if failed == nil {
-				p.ack(r, d)
+				p.ack(warmlog.Appended(r), d)
 			} else {
 				err = failed
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
@@ -96,9 +97,9 @@ func TestNoStepOfOtherDeletionsLooksLikeALoss(t *testing.T) {
 		b.step(check, func() error { return s.DeleteTopic(ctx, "doomed") }, "fsync warmlog/deleted.tmp")
 		must(t, s.SetRole(ctx, getmessage.Slave))
 		t.Log("truncation")
-		b.step(check, func() error { return s.Replica().Truncate(ctx, 3*s.SegmentSize()) }, "unlink commitlog/N")
+		b.step(check, func() error { return parts.Of(s).Truncate(ctx, 3*s.SegmentSize()) }, "unlink commitlog/N")
 		t.Log("start over")
-		b.step(check, func() error { return s.Replica().StartOver(ctx) }, "unlink commitlog/N")
+		b.step(check, func() error { return parts.Of(s).StartOver(ctx) }, "unlink commitlog/N")
 	})
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
@@ -36,7 +37,7 @@ func newLeaderLog(t *testing.T, n int64) (l leaderLog) {
 	}
 	l.raw = make([]byte, l.ends[n-1])
 	for at := 0; at < len(l.raw); {
-		n, err := s.Replica().ReadRaw(int64(at), l.raw[at:])
+		n, err := parts.Of(s).ReadRaw(int64(at), l.raw[at:])
 		must(t, err)
 		at += n
 	}
@@ -57,8 +58,8 @@ func TestTruncationCompletesAfterFullDisk(t *testing.T) {
 		for _, free := range []int64{-2, -1, 0, 4, 12, 20, 28, 40, 80} { // free KiB; -1, -2: killed before the state file was updated, with and without the tail
 			dir := filepath.Join(disk, fmt.Sprint("store", free))
 			s := storetest.Create(t, dir, o)
-			if must(t, s.Replica().AppendRaw(ctx, 0, log.raw[:cut])); free > -2 {
-				must(t, s.Replica().AppendRaw(ctx, cut, log.raw[cut:]))
+			if must(t, parts.Of(s).AppendRaw(ctx, 0, log.raw[:cut])); free > -2 {
+				must(t, parts.Of(s).AppendRaw(ctx, cut, log.raw[cut:]))
 			}
 			must(t, s.Dispatch(ctx))
 			must(t, s.Checkpoint(ctx))
@@ -67,7 +68,7 @@ func TestTruncationCompletesAfterFullDisk(t *testing.T) {
 				st, err := os.Stat(filler)
 				must(t, err)
 				must(t, os.Truncate(filler, st.Size()-free<<10))
-				err = s.Replica().Truncate(ctx, cut)
+				err = parts.Of(s).Truncate(ctx, cut)
 				t.Logf("%d KiB free: %.200v", free, err)
 				_ = s.Close()
 			} else {
@@ -83,15 +84,15 @@ func TestTruncationCompletesAfterFullDisk(t *testing.T) {
 			disktest.Free(t, filler)
 			_, err := s.Retain(ctx) // measures the free space
 			must(t, err)
-			end := s.Replica().Ends().Written
+			end := parts.Of(s).Ends().Written
 			if end != cut && end != whole || free < 0 && end != cut {
 				t.Errorf("%d KiB free: the log ends at %d", free, end)
 			}
-			must(t, s.Replica().AppendRaw(ctx, end, log.raw[end:]))
+			must(t, parts.Of(s).AppendRaw(ctx, end, log.raw[end:]))
 			for range 2 {
 				must(t, s.Close())
 				s = storetest.Create(t, dir, o)
-				if end := s.Replica().Ends().Written; end != whole {
+				if end := parts.Of(s).Ends().Written; end != whole {
 					t.Fatalf("%d KiB free: after a restart the log ends at %d, not %d: %q", free, end, whole, s.Notes())
 				}
 				storetest.Whole(t, s, "orders", 0, int64(len(log.ends)))
@@ -120,7 +121,7 @@ func TestNewFollowerAfterFullDisk(t *testing.T) {
 				s := storetest.Create(t, dir, o)
 				filler := disktest.Fill(t, disk)
 				for range 2 {
-					if err := s.Replica().AppendRaw(ctx, from, first); !errors.Is(err, warmlog.ErrNoSpace) {
+					if err := parts.Of(s).AppendRaw(ctx, from, first); !errors.Is(err, warmlog.ErrNoSpace) {
 						t.Fatalf("full disk: %v", err)
 					}
 				}
@@ -128,9 +129,9 @@ func TestNewFollowerAfterFullDisk(t *testing.T) {
 				_, err := s.Retain(ctx) // measures the free space
 				must(t, err)
 				if startOver {
-					must(t, s.Replica().StartOver(ctx))
+					must(t, parts.Of(s).StartOver(ctx))
 				}
-				must(t, s.Replica().AppendRaw(ctx, 3*leaderSegment, log.raw[3*leaderSegment:]))
+				must(t, parts.Of(s).AppendRaw(ctx, 3*leaderSegment, log.raw[3*leaderSegment:]))
 				for range 2 {
 					low, high, err := s.QueueBounds(ctx, "orders", 0)
 					must(t, err)
@@ -155,20 +156,20 @@ func TestWatermarkOfAFollowerWithoutASegment(t *testing.T) {
 		o := warmlog.Options{SegmentSize: leaderSegment, QueueFileSize: 2000, Durability: d, Role: getmessage.Slave}
 		s := storetest.Create(t, filepath.Join(disk, "store"), o)
 		filler := disktest.Fill(t, disk)
-		err := s.Replica().AppendRaw(t.Context(), leaderSegment, log.raw[leaderSegment:])
+		err := parts.Of(s).AppendRaw(t.Context(), leaderSegment, log.raw[leaderSegment:])
 		if !errors.Is(err, warmlog.ErrNoSpace) {
 			t.Fatalf("full disk: %v", err)
 		}
-		if end := s.Replica().Ends().Written; end != 0 {
+		if end := parts.Of(s).Ends().Written; end != 0 {
 			t.Errorf("the empty log ends at %d", end)
 		}
 		disktest.Free(t, filler)
-		must(t, s.Replica().SetVisibleLimit(int64(len(log.raw))))
+		must(t, parts.Of(s).SetVisibleLimit(int64(len(log.raw))))
 		must(t, s.Dispatch(t.Context()))
 
 		_, err = s.Retain(t.Context()) // measures the free space
 		must(t, err)
-		must(t, s.Replica().AppendRaw(t.Context(), leaderSegment, log.raw[leaderSegment:]))
+		must(t, parts.Of(s).AppendRaw(t.Context(), leaderSegment, log.raw[leaderSegment:]))
 		if _, high, err := s.QueueBounds(t.Context(), "orders", 0); high != int64(len(log.ends)) || err != nil {
 			t.Errorf("the queue ends at %d, want %d; error %v", high, len(log.ends), err)
 		}
@@ -187,11 +188,11 @@ func TestTornTailOnFullDisk(t *testing.T) {
 			o := warmlog.Options{SegmentSize: 2 << 20, QueueFileSize: 2000, Durability: d}
 			s := storetest.Create(t, dir, o)
 			n := int64(0)
-			for ; s.Replica().Ends().Written < 5<<20; n++ {
+			for ; parts.Of(s).Ends().Written < 5<<20; n++ {
 				_, err := s.Append(ctx, storetest.Message("orders", 0, n, 50_000))
 				must(t, err)
 			}
-			end := s.Replica().Ends().Written
+			end := parts.Of(s).Ends().Written
 			must(t, s.Close())
 			must(t, layout.CreateAbort(layout.Store(dir).Abort()))
 			segment := filepath.Join(layout.Store(dir).CommitLog(), layout.FileName(end-end%o.SegmentSize))
@@ -202,7 +203,7 @@ func TestTornTailOnFullDisk(t *testing.T) {
 			o.Retention = warmlog.Retention{MaxBytes: 2 << 20}
 			o = storetest.ManualRetention(o)
 			s = storetest.Create(t, dir, o)
-			if now := s.Replica().Ends().Written; now != end {
+			if now := parts.Of(s).Ends().Written; now != end {
 				t.Errorf("the log ends at %d, not %d", now, end)
 			}
 			if deleted, err := s.Retain(ctx); len(deleted) == 0 || err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -111,7 +112,7 @@ func TestDiskLevelsPerFileSystem(t *testing.T) {
 	// Several segments, kept because of the unread messages. The store creates the next one in the background, which
 	// takes 2 % of the disk. So the test waits for it, and its later messages fit into the rest of the current one.
 	const nextSegment = 3 << 20
-	for d.s.Replica().Ends().Written < nextSegment-64<<10 {
+	for parts.Of(d.s).Ends().Written < nextSegment-64<<10 {
 		must(t, d.append())
 	}
 	waitfor.Success(t, "the next segment", func() error {

@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -130,10 +131,10 @@ func copyLog(t *testing.T, slave, master *warmlog.Store) error {
 	t.Helper()
 	b := make([]byte, master.SegmentSize())
 	for off := slave.Stats().Written; off < master.Stats().Written; off = slave.Stats().Written {
-		n, err := master.Replica().ReadRaw(off, b)
+		n, err := parts.Of(master).ReadRaw(off, b)
 		must(t, err)
 		whole := commitlog.CompleteRaw(off, b[:n], master.SegmentSize())
-		if err := slave.Replica().AppendRaw(t.Context(), off, b[:whole]); err != nil {
+		if err := parts.Of(slave).AppendRaw(t.Context(), off, b[:whole]); err != nil {
 			return fmt.Errorf("copy at %d: %w", off, err)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
@@ -88,12 +89,12 @@ func TestFollowerHealthAfterFullDisk(t *testing.T) {
 	const segment = 1 << 20
 	ctx := context.Background()
 	leader := storetest.Create(t, t.TempDir(), warmlog.Options{SegmentSize: segment})
-	for off := int64(0); leader.Replica().Ends().Written <= segment; off++ {
+	for off := int64(0); parts.Of(leader).Ends().Written <= segment; off++ {
 		_, err := leader.Append(ctx, storetest.Message("orders", 0, off, 10_000))
 		must(t, err)
 	}
 	part := make([]byte, segment)
-	n, err := leader.Replica().ReadRaw(0, part)
+	n, err := parts.Of(leader).ReadRaw(0, part)
 	must(t, err)
 	if n != segment {
 		t.Fatalf("%d bytes", n)
@@ -102,7 +103,7 @@ func TestFollowerHealthAfterFullDisk(t *testing.T) {
 		disk := disktest.New(t, 32)
 		follower := storetest.Create(t, filepath.Join(disk, "store"), warmlog.Options{SegmentSize: segment, Durability: d, Role: getmessage.Slave})
 		filler := disktest.Fill(t, disk)
-		if err := follower.Replica().AppendRaw(ctx, 0, part); !errors.Is(err, warmlog.ErrNoSpace) || !errors.Is(follower.Health(), warmlog.ErrNoSpace) {
+		if err := parts.Of(follower).AppendRaw(ctx, 0, part); !errors.Is(err, warmlog.ErrNoSpace) || !errors.Is(follower.Health(), warmlog.ErrNoSpace) {
 			t.Fatalf("full disk: %v; health: %v", err, follower.Health())
 		}
 		disktest.Free(t, filler)
@@ -111,7 +112,7 @@ func TestFollowerHealthAfterFullDisk(t *testing.T) {
 		if err := follower.Health(); err != nil {
 			t.Errorf("after space was freed: %v", err)
 		}
-		must(t, follower.Replica().AppendRaw(ctx, 0, part))
+		must(t, parts.Of(follower).AppendRaw(ctx, 0, part))
 		must(t, follower.Close())
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -134,7 +135,7 @@ func TestSlaveRefusesQueuesWithoutInodes(t *testing.T) {
 			must(t, appendErr)
 			record, _, readErr := master.Record(at.PhysicalOffset, nil)
 			must(t, readErr)
-			err = slave.Replica().AppendRaw(t.Context(), at.PhysicalOffset, record.Raw())
+			err = parts.Of(slave).AppendRaw(t.Context(), at.PhysicalOffset, record.Raw())
 		}
 		if !errors.Is(err, warmlog.ErrNoSpace) {
 			t.Errorf("the slave: %v", err)

@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 )
@@ -83,7 +84,7 @@ func truncateStep(t *testing.T, p *plan, s *warmlog.Store, report func(string, .
 	for v, err := range s.Records(ctx, 0) {
 		must(t, err)
 		if n++; n > behindCut {
-			if err := s.Replica().Truncate(ctx, v.PhysicalOffset()); err != nil {
+			if err := parts.Of(s).Truncate(ctx, v.PhysicalOffset()); err != nil {
 				report("E truncate: %v", err)
 			}
 			break
@@ -124,9 +125,9 @@ func promoteStep(t *testing.T, p *plan, s *warmlog.Store, report func(string, ..
 	must(t, s.SetRole(ctx, getmessage.Slave))
 	var all []warmlog.Deletion
 	for id := range int32(doomedQueues) {
-		all = append(all, warmlog.Deletion{Topic: doomedTopic, QueueID: id, Position: s.Replica().Ends().Written + 1000})
+		all = append(all, warmlog.Deletion{Topic: doomedTopic, QueueID: id, Position: parts.Of(s).Ends().Written + 1000})
 	}
-	must(t, s.Replica().ApplyDeletions(all))
+	must(t, parts.Of(s).ApplyDeletions(all))
 	must(t, s.SetRole(ctx, getmessage.Master))
 	appendStep(t, p, s, report)
 }
@@ -135,7 +136,7 @@ func promoteStep(t *testing.T, p *plan, s *warmlog.Store, report func(string, ..
 func startOverStep(t *testing.T, p *plan, s *warmlog.Store, report func(string, ...any)) {
 	ctx := context.Background()
 	must(t, s.SetRole(ctx, getmessage.Slave))
-	if err := s.Replica().StartOver(ctx); err != nil {
+	if err := parts.Of(s).StartOver(ctx); err != nil {
 		report("E start over: %v", err)
 		return
 	}
@@ -309,7 +310,7 @@ func findDeletion(t *testing.T, s *warmlog.Store) (at int64, ok bool) {
 func restoreStep(t *testing.T, _ *plan, s *warmlog.Store, report func(string, ...any)) {
 	must(t, s.SetRole(t.Context(), getmessage.Slave))
 	at, _ := findDeletion(t, s)
-	if err := s.Replica().Truncate(t.Context(), at); err != nil {
+	if err := parts.Of(s).Truncate(t.Context(), at); err != nil {
 		report("E truncate: %v", err)
 	}
 }

@@ -15,15 +15,15 @@ import (
 	"testing"
 	"time"
 
-	"pgregory.net/rapid"
-
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/offline"
+	"pgregory.net/rapid"
 )
 
 // modelQueue identifies a queue.
@@ -93,7 +93,7 @@ func (m *modelStore) open(t testing.TB) {
 		must(t, err)
 	}
 	if m.o.Role == getmessage.Slave {
-		if err := m.store.Replica().SetVisibleLimit(math.MaxInt64); !noRoom(err) { // needs space if there is no state file
+		if err := parts.Of(m.store).SetVisibleLimit(math.MaxInt64); !noRoom(err) { // needs space if there is no state file
 			must(t, err)
 		}
 	}
@@ -169,7 +169,7 @@ func (m *modelStore) check(t testing.TB) {
 	t.Helper()
 	ctx := context.Background()
 	must(t, m.store.Dispatch(ctx))
-	e := m.store.Replica().Ends()
+	e := parts.Of(m.store).Ends()
 	if e.Written != m.end {
 		m.differs(t, "end of the log", e.Written, m.end)
 	}

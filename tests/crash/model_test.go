@@ -13,14 +13,14 @@ import (
 	"testing"
 	"time"
 
-	"pgregory.net/rapid"
-
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"pgregory.net/rapid"
 )
 
 // pair is a leader and its follower on one disk.
@@ -116,12 +116,12 @@ func (p *pair) replicate(t *rapid.T) {
 		last = to.log[same].end
 		same++
 	}
-	from.min = from.store.Replica().Ends().Min
+	from.min = parts.Of(from.store).Ends().Min
 	switch {
 	case to.end == 0 && from.min == 0:
-	case last < max(from.min, to.store.Replica().Ends().Min) || last == 0:
-		if !p.may(to.store.Replica().StartOver(ctx)) {
-			if p.reopen(to, false); to.store.Replica().Ends().Written != 0 { // else the start has completed it
+	case last < max(from.min, parts.Of(to.store).Ends().Min) || last == 0:
+		if !p.may(parts.Of(to.store).StartOver(ctx)) {
+			if p.reopen(to, false); parts.Of(to.store).Ends().Written != 0 { // else the start has completed it
 				return
 			}
 		}
@@ -131,9 +131,9 @@ func (p *pair) replicate(t *rapid.T) {
 		clear(to.unrecorded)
 		clear(to.next)
 	case to.end > last && (same < len(to.log) || to.end > from.end || same < len(theirs) && theirs[same].pos < to.end):
-		if !p.may(to.store.Replica().Truncate(ctx, last)) {
+		if !p.may(parts.Of(to.store).Truncate(ctx, last)) {
 			p.reopen(to, false)
-			if to.store.Replica().Ends().Written != last {
+			if parts.Of(to.store).Ends().Written != last {
 				return
 			}
 		}
@@ -147,11 +147,11 @@ func (p *pair) replicate(t *rapid.T) {
 	}
 	buf := make([]byte, modelSegment)
 	for to.end < from.end {
-		n, err := from.store.Replica().ReadRaw(to.end, buf)
+		n, err := parts.Of(from.store).ReadRaw(to.end, buf)
 		must(t, err)
 		whole := commitlog.CompleteRaw(to.end, buf[:n], modelSegment)
-		err = to.store.Replica().AppendRaw(ctx, to.end, buf[:whole])
-		end := to.store.Replica().Ends().Written
+		err = parts.Of(to.store).AppendRaw(ctx, to.end, buf[:whole])
+		end := parts.Of(to.store).Ends().Written
 		for _, r := range from.log {
 			if r.pos >= to.end && r.end <= end {
 				to.appended(r)
@@ -176,7 +176,7 @@ func (p *pair) sendDeletions(from, to *modelStore) bool {
 			news = append(news, d)
 		}
 	}
-	if !p.may(to.store.Replica().ApplyDeletions(news)) {
+	if !p.may(parts.Of(to.store).ApplyDeletions(news)) {
 		return false
 	}
 	for _, d := range news {
@@ -248,7 +248,7 @@ func (p *pair) delete(t *rapid.T) {
 		return
 	}
 	p.may(err)
-	if end := m.store.Replica().Ends().Written; end > m.end {
+	if end := parts.Of(m.store).Ends().Written; end > m.end {
 		p.records++
 		r := modelRecord{seq: p.records, end: end, time: p.clock.now.Load(), misdated: p.clock.wrong.Load()}
 		r.pos = max(m.end, end-end%modelSegment)

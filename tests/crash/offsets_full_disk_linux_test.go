@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/testport"
@@ -174,7 +175,7 @@ func TestDurableConsumerGoesOnBesideAFullSlave(t *testing.T) {
 	waitfor.True(t, "the full slave", func() bool {
 		storetest.FillDisk(t, slave.Store(), disk)
 		_, err := master.Append(t.Context(), &message.Message{Topic: "other", Body: make([]byte, 100<<10)})
-		return err != nil && slave.Store().Replica().Writable() != nil
+		return err != nil && parts.Of(slave.Store()).Writable() != nil
 	})
 	master.drain(node.ConsumeOptions{Durable: true, MaxMessages: fullNodeMessages / 2}, func() {})
 	waitfor.Success(t, "the flush", func() error { return master.FlushOffsets(t.Context()) })

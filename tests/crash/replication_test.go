@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/testport"
@@ -49,7 +50,7 @@ func (m member) leave() error { return errors.Join(m.node.Close(), m.Close()) }
 // catchUp waits until readers of m see the whole log of another member.
 func (m member) catchUp(t *testing.T, other member) {
 	t.Helper()
-	to := other.Replica().Ends().Written
+	to := parts.Of(other).Ends().Written
 	storetest.AwaitEnds(t, m.Store, fmt.Sprint("the log up to ", to), func(e commitlog.Ends) bool {
 		return e.Visible >= to
 	})
@@ -106,13 +107,13 @@ func TestMasterRecoversFromSlaveAfterPowerCut(t *testing.T) {
 	image := d.cut(t)
 	// A sync in the background may have saved all messages so far. The image lacks these in any case.
 	all := master.appendHeld(t, 3, 0, func(held int) bool { return held == 20 })
-	end := master.Replica().Ends().Written
+	end := parts.Of(master).Ends().Written
 	must(t, master.leave())
 
 	testport.AwaitClosed(t, o.Listen)
 	master = join(t, filepath.Join(disktest.Mount(t, image), "store"), o)
-	t.Logf("%d of %d bytes were lost", end-master.Replica().Ends().Written, end)
-	if master.Replica().Ends().Written == end {
+	t.Logf("%d of %d bytes were lost", end-parts.Of(master).Ends().Written, end)
+	if parts.Of(master).Ends().Written == end {
 		t.Error("the power cut lost nothing, so that this test proves nothing")
 	}
 	waitfor.Call(t, "a ready master", master.node.Ready)
@@ -239,7 +240,7 @@ func TestHighWatermarkOfSlaveSurvivesPowerCut(t *testing.T) {
 		ends = append(ends, r.PhysicalOffset+int64(r.Size))
 	}
 	log := make([]byte, ends[59])
-	n, err := master.Replica().ReadRaw(0, log)
+	n, err := parts.Of(master).ReadRaw(0, log)
 	must(t, err)
 	must(t, master.Close())
 	if n != len(log) {
@@ -249,16 +250,16 @@ func TestHighWatermarkOfSlaveSurvivesPowerCut(t *testing.T) {
 	o.Role = getmessage.Slave
 	slave, err := warmlog.Open(p.Dir, o)
 	must(t, err)
-	must(t, slave.Replica().AppendRaw(ctx, 0, log[:ends[39]]))
-	must(t, slave.Replica().SetVisibleLimit(ends[39]))
-	must(t, slave.Replica().AppendRaw(ctx, ends[39], log[ends[39]:]))
-	must(t, slave.Replica().Flush(ctx, ends[59]))
+	must(t, parts.Of(slave).AppendRaw(ctx, 0, log[:ends[39]]))
+	must(t, parts.Of(slave).SetVisibleLimit(ends[39]))
+	must(t, parts.Of(slave).AppendRaw(ctx, ends[39], log[ends[39]:]))
+	must(t, parts.Of(slave).Flush(ctx, ends[59]))
 	image := d.cut(t)
 	must(t, slave.Close())
 
 	slave, err = warmlog.Open(filepath.Join(disktest.Mount(t, image), "store"), o)
 	must(t, err)
-	if e := slave.Replica().Ends(); e.Written != ends[59] || e.Visible != ends[39] {
+	if e := parts.Of(slave).Ends(); e.Written != ends[59] || e.Visible != ends[39] {
 		t.Errorf("end %d and high watermark %d, want %d and %d", e.Written, e.Visible, ends[59], ends[39])
 	}
 	must(t, slave.Close())

@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -214,13 +215,13 @@ func TestSlaveFreesAFullDisk(t *testing.T) {
 		s := storetest.Create(t, filepath.Join(disk, "store"), o)
 		segment := make([]byte, smallSegment)
 		for at := from; at < from+3*smallSegment; at += smallSegment {
-			n, err := master.Replica().ReadRaw(at, segment)
+			n, err := parts.Of(master).ReadRaw(at, segment)
 			must(t, err)
-			must(t, s.Replica().AppendRaw(t.Context(), at, segment[:n]))
+			must(t, parts.Of(s).AppendRaw(t.Context(), at, segment[:n]))
 		}
 		must(t, s.Dispatch(t.Context()))
 		storetest.FillDisk(t, s, disk)
-		must(t, s.Replica().SetVisibleLimit(s.Stats().Written))
+		must(t, parts.Of(s).SetVisibleLimit(s.Stats().Written))
 		deleteOldSegments(t, s)
 		must(t, s.Close())
 	})

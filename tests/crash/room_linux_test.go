@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/base/private"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -28,9 +28,9 @@ func TestFillingDiskStopsWritesInTheOrderOfTheirOrigins(t *testing.T) {
 	}
 	// fill appends until the disk refuses an origin, and returns the bytes that it has taken.
 	fill := func(origin work.Origin) (bytes int) {
-		r, m := s.Replica(), storetest.Message("orders", 0, 0, size)
+		r, m := parts.Of(s), storetest.Message("orders", 0, 0, size)
 		for ; ; bytes += size {
-			_, _, err := private.Of(r.Store).Submit(t.Context(), work.Class{Origin: origin}, r.Term(), m)
+			_, _, err := r.Submit(t.Context(), work.Class{Origin: origin}, r.Term(), m)
 			if errors.Is(err, warmlog.ErrNoSpace) {
 				return bytes
 			}

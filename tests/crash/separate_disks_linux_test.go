@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -57,7 +58,7 @@ func TestCommitLogOnSeparateDisk(t *testing.T) {
 					for v, err := range s.Records(ctx, 0) {
 						must(t, err)
 						if v.QueueOffset() == 60 {
-							must(t, s.Replica().Truncate(ctx, v.PhysicalOffset()))
+							must(t, parts.Of(s).Truncate(ctx, v.PhysicalOffset()))
 							break
 						}
 					}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -130,9 +131,9 @@ func TestMasterAndSlaveTrimAboveTheLimitOfRefusal(t *testing.T) {
 	catchUp := func() {
 		buf := make([]byte, 1<<20)
 		for off := slave.Stats().Written; off < master.Stats().Written; off = slave.Stats().Written {
-			n, err := master.Replica().ReadRaw(off, buf)
+			n, err := parts.Of(master).ReadRaw(off, buf)
 			must(t, err)
-			must(t, slave.Replica().AppendRaw(ctx, off, buf[:n]))
+			must(t, parts.Of(slave).AppendRaw(ctx, off, buf[:n]))
 		}
 	}
 	for off := range int64(300) {
@@ -145,7 +146,7 @@ func TestMasterAndSlaveTrimAboveTheLimitOfRefusal(t *testing.T) {
 		must(t, s.SetRetention(warmlog.Retention{RefuseAbove: 5}))
 	}
 	waitfor.True(t, "the refusal", func() bool {
-		return !slices.ContainsFunc(both, func(s *warmlog.Store) bool { return s.Replica().Writable() == nil })
+		return !slices.ContainsFunc(both, func(s *warmlog.Store) bool { return parts.Of(s).Writable() == nil })
 	})
 	must(t, master.Trim(ctx, "orders", 0, 300))
 	catchUp()

@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
@@ -68,7 +69,7 @@ func (k *keyedStore) checkQueues(t *testing.T, s *warmlog.Store) {
 	}
 	for _, search := range []func(at warmlog.Appended) (int64, error){
 		func(at warmlog.Appended) (int64, error) {
-			return s.Replica().QueueOffset(ctx, "orders", 0, at.PhysicalOffset)
+			return parts.Of(s).QueueOffset(ctx, "orders", 0, at.PhysicalOffset)
 		},
 		func(at warmlog.Appended) (int64, error) {
 			physical, _, err := s.Locate(ctx, "orders", 0, at.QueueOffset)

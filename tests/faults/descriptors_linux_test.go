@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -289,17 +290,17 @@ func TestDispatchWaitsForDescriptors(t *testing.T) {
 	raw, dir, ctx := storetest.ReadAt(t, log, 0, int(master.Pos())), t.TempDir(), context.Background()
 	half := int64(commitlog.CompleteRaw(0, raw[:len(raw)/2], segment))
 	slave := storetest.Create(t, dir, warmlog.Options{SegmentSize: segment, Role: getmessage.Slave})
-	must(t, slave.Replica().AppendRaw(ctx, 0, raw[:half]))
+	must(t, parts.Of(slave).AppendRaw(ctx, 0, raw[:half]))
 	must(t, slave.Close())
 	slave = storetest.Create(t, dir, warmlog.Options{SegmentSize: segment, Role: getmessage.Slave})
-	must(t, slave.Replica().SetVisibleLimit(half+200)) // one or two records, so that the segment is mapped
-	must(t, slave.Replica().AppendRaw(ctx, half, raw[half:]))
+	must(t, parts.Of(slave).SetVisibleLimit(half+200)) // one or two records, so that the segment is mapped
+	must(t, parts.Of(slave).AppendRaw(ctx, half, raw[half:]))
 	must(t, slave.Dispatch(ctx))
 	limitFiles(t, 96)
 	var taken hoard
 	defer func() { taken.release(len(taken)) }()
 	taken.fill()
-	must(t, slave.Replica().SetVisibleLimit(math.MaxInt64))
+	must(t, parts.Of(slave).SetVisibleLimit(math.MaxInt64))
 	over, cancel := context.WithCancel(ctx)
 	cancel()
 	storetest.Await(t, "dispatch to wait, or to end with a released descriptor", func() bool {

@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
@@ -77,7 +78,7 @@ func TestEmptySlaveNoticesThatItsLogIsGone(t *testing.T) {
 		s := storetest.Create(t, t.TempDir(), warmlog.Options{Role: getmessage.Slave})
 		must(t, os.Remove(layout.Store(s.Dir()).CommitLog()))
 		time.Sleep(noticeTime)
-		if err := s.Replica().Ends().Failed; !errors.Is(err, warmlog.ErrFailed) {
+		if err := parts.Of(s).Ends().Failed; !errors.Is(err, warmlog.ErrFailed) {
 			t.Errorf("the failure is %v", err)
 		}
 	})

@@ -19,6 +19,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -74,7 +75,7 @@ func TestCloseEndsWithContext(t *testing.T) {
 	var steps []string
 	s := storetest.Create(t, dir, warmlog.Options{Durability: warmlog.Flushed, Events: warmlog.Events{Closing: func(step string) { steps = append(steps, step) }}})
 	called, release := make(chan struct{}), make(chan struct{})
-	s.AppendAsync(storetest.Message("orders", 0, 0, 100), warmlog.StoreDefault, func(_ warmlog.Appended, err error) {
+	parts.Of(s).AppendAsync(storetest.Message("orders", 0, 0, 100), false, func(_ parts.Appended, err error) {
 		if err != nil {
 			t.Error(err)
 		}

@@ -37,9 +37,9 @@ func TestOwnChangesOfTheFilesAreNoLoss(t *testing.T) {
 		end := s.Stats().Written
 		storetest.Append(t, s, "orders", 0, 0, 300)
 		must(t, s.SetRole(ctx, getmessage.Slave))
-		must(t, s.Replica().Truncate(ctx, end))
+		must(t, parts.Of(s).Truncate(ctx, end))
 		if round%2 == 1 {
-			must(t, s.Replica().StartOver(ctx))
+			must(t, parts.Of(s).StartOver(ctx))
 		}
 		must(t, s.SetRole(ctx, getmessage.Master))
 	}
@@ -83,7 +83,7 @@ func TestHangingSyncIsARefusalOnlyAboveMaxUnsynced(t *testing.T) {
 			t.Errorf("the refusal is %v, and an append returns %v", refusal, err)
 		}
 		close(syncs)
-		must(t, s.Replica().Flush(t.Context(), s.Stats().Written))
+		must(t, parts.Of(s).Flush(t.Context(), s.Stats().Written))
 		storetest.Append(t, s, "orders", 0, 2, 1)
 		time.Sleep(noticeTime)
 		must(t, s.Health())

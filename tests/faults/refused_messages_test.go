@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 )
@@ -60,7 +61,7 @@ func TestRefusedMessagesUseNoSpace(t *testing.T) {
 			if _, err := s.Append(ctx, m); !errors.Is(err, warmlog.ErrInvalid) {
 				t.Errorf("%s: %v", name, err)
 			}
-			s.AppendAsync(m, warmlog.StoreDefault, func(_ warmlog.Appended, err error) {
+			parts.Of(s).AppendAsync(m, false, func(_ parts.Appended, err error) {
 				if !errors.Is(err, warmlog.ErrInvalid) {
 					t.Errorf("%s: %v", name, err)
 				}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 )
@@ -26,7 +28,7 @@ func TestRefusedAppendLeavesNoQueue(t *testing.T) {
 		"an unreadable queue": {{Topic: "new"}, {Topic: "loop"}},
 	} {
 		_, appendErr := s.Put(ctx, warmlog.PutOptions{}, batch...)
-		_, _, submitErr := s.Replica().Submit(ctx, s.Replica().Term(), warmlog.Ordinary, batch...)
+		_, _, submitErr := parts.Of(s).Submit(ctx, work.Class{}, s.Replica().Term(), batch...)
 		if appendErr == nil || submitErr == nil {
 			t.Fatalf("%s: Put: %v, Submit: %v", name, appendErr, submitErr)
 		}

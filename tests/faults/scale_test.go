@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
@@ -128,7 +129,7 @@ func TestANewTopicReadsNoLog(t *testing.T) {
 							t.Errorf("its first message has offset %d", r.QueueOffset)
 						}
 					} else {
-						must(t, s.Replica().AppendRaw(ctx, end, rawMessage(topic, end)))
+						must(t, parts.Of(s).AppendRaw(ctx, end, rawMessage(topic, end)))
 					}
 					must(t, s.Dispatch(ctx))
 				})
@@ -176,7 +177,7 @@ func TestANewQueueOfATakenOverStoreReadsNoLog(t *testing.T) {
 						} else {
 							raw := message.AppendRecord(nil, m, m.BornHost, false)
 							message.Stamp(raw, 0, end, 1<<50, false)
-							must(t, s.Replica().AppendRaw(ctx, end, raw))
+							must(t, parts.Of(s).AppendRaw(ctx, end, raw))
 						}
 						must(t, s.Dispatch(ctx))
 					})

@@ -15,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -135,11 +136,11 @@ func detectsOtherLog(t *testing.T, ha string, messages int64, reason string) {
 		_, err := own.Append(t.Context(), storetest.Message("orders", 0, off, copiedBody))
 		must(t, err)
 	}
-	end := own.Replica().Ends().Written
+	end := parts.Of(own).Ends().Written
 	must(t, own.Close())
 	store, node, _ := followReal(t, dir, ha)
 	waitfor.Text(t, "the state of the slave", reason, func() string { return node.Status().State })
-	if now := store.Replica().Ends().Written; now != end {
+	if now := parts.Of(store).Ends().Written; now != end {
 		t.Errorf("the log ends at %d, before at %d", now, end)
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/apache/rocketmq-client-go/v2/consumer"
 	"github.com/apache/rocketmq-client-go/v2/primitive"
 	"github.com/warmlog/warmlog/broker"
-	"github.com/warmlog/warmlog/broker/internal/sql92"
+	"github.com/warmlog/warmlog/internal/broker/sql92"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 )

@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/offline"
 	"github.com/warmlog/warmlog/pagecache"
@@ -38,7 +39,7 @@ func copyColdLog(t *testing.T) error {
 	var all []byte
 	reads := 0
 	for buf := pagecache.Aligned(256 << 10); ; reads++ {
-		n, err := s.Replica().ReadRaw(int64(len(all)), buf)
+		n, err := parts.Of(s).ReadRaw(int64(len(all)), buf)
 		must(t, err)
 		if n == 0 {
 			break

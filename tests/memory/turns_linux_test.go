@@ -44,7 +44,7 @@ func TestBackgroundWorkWaitsForItsTurnAndTheTailDoesNot(t *testing.T) {
 	kinds := map[string]func(*testing.T, *warmlog.Store) error{
 		"pull": func(t *testing.T, s *warmlog.Store) error { return pullAt(t, s, 0) },
 		"copy for a follower": func(_ *testing.T, s *warmlog.Store) error {
-			_, err := s.Replica().ReadRaw(0, make([]byte, 1<<20))
+			_, err := parts.Of(s).ReadRaw(0, make([]byte, 1<<20))
 			return err
 		},
 		"scan": func(t *testing.T, s *warmlog.Store) error {
@@ -85,7 +85,7 @@ func TestBackgroundWorkWaitsForItsTurnAndTheTailDoesNot(t *testing.T) {
 				defer segment.Close()
 				must(t, pagecache.Evict(segment))
 				must(t, pullAt(t, s, newest))
-				_, err = s.Replica().ReadRaw(l.Bytes-1<<20, make([]byte, 1<<20))
+				_, err = parts.Of(s).ReadRaw(l.Bytes-1<<20, make([]byte, 1<<20))
 				must(t, err)
 				if len(done) > 0 {
 					t.Error("the work has not waited for its turn")

@@ -26,7 +26,7 @@ func TestEveryReaderInEveryStateWithBacklogCache(t *testing.T) {
 // records.
 var queueReaders = []string{
 	"Get", "Get with a filter", "Pull", "PullAny", "Node.Pull", "Follow", "Messages", "PULL_MESSAGE", "FollowFrom",
-	"Resume", "Node.Consume", "Group.Take", "POP_MESSAGE",
+	"Node.Consume", "Group.Take", "POP_MESSAGE",
 }
 
 func (w *world) mustHit(r reader, at *place) bool {

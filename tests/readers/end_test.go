@@ -5,6 +5,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -37,7 +38,7 @@ func TestReaderThatStopsAtMaxOffsetHasEveryAppendedMessage(t *testing.T) {
 		add := func() {
 			m, done := &message.Message{Topic: topic, Tags: tag, Body: []byte("m")}, make(chan error, 1)
 			if c.isAsync {
-				writer.AppendAsync(m, warmlog.StoreDefault, func(_ warmlog.Appended, err error) { done <- err })
+				parts.Of(writer).AppendAsync(m, false, func(_ parts.Appended, err error) { done <- err })
 				must(t, waitfor.Receive(t, "the result of the append", done))
 				return
 			}

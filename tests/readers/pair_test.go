@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/testport"
@@ -145,9 +146,9 @@ func (p *pair) openBroker(at *place, o broker.Options) {
 // awaitCopy waits until the slave has and shows what the master shows.
 func (p *pair) awaitCopy() {
 	p.t.Helper()
-	want := p.master.store.Replica().Ends()
+	want := parts.Of(p.master.store).Ends()
 	waitfor.True(p.t, "the copy", func() bool {
-		got := p.slave.store.Replica().Ends()
+		got := parts.Of(p.slave.store).Ends()
 		return got.Written >= want.Written && got.Visible >= want.Visible
 	})
 	must(p.t, p.slave.store.Dispatch(p.t.Context()))
@@ -180,7 +181,7 @@ func (p *pair) pad(bytes int64) {
 func (p *pair) fillSegment() {
 	p.t.Helper()
 	const room = 200 // for the rest of that record, and for a blank
-	p.pad(segmentSize - p.master.store.Replica().Ends().Written%segmentSize - room)
+	p.pad(segmentSize - parts.Of(p.master.store).Ends().Written%segmentSize - room)
 }
 
 // trim trims the topic, and returns the physical offset of the trim record.

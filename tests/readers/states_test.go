@@ -182,7 +182,7 @@ func (w *world) change() {
 			return first == 3
 		})
 	case hidden:
-		must(t, w.master.store.Replica().SetVisibleLimit(w.master.store.Replica().Ends().Written))
+		must(t, parts.Of(w.master.store).SetVisibleLimit(parts.Of(w.master.store).Ends().Written))
 		w.add("6")
 		w.last = "5"
 	case badBody, badHeader:

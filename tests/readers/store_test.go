@@ -7,6 +7,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -52,12 +53,6 @@ func pullAny(r *reading) {
 	})
 }
 
-func resume(r *reading) {
-	req := request(0)
-	r.failed(r.store.Resume(r.ctx, &req, r.inQueue))
-	r.drain(&req, func(ctx context.Context, b *getmessage.Batch) error { return r.store.Pull(ctx, &req, b) })
-}
-
 // register notes why a waiter at offset 1 is woken, and one after the last message.
 func register(r *reading) {
 	names := map[getmessage.Cause]string{
@@ -76,8 +71,7 @@ func messages(r *reading)       { r.views(r.store.Messages(r.ctx, topic, 0, 1)) 
 func follow(r *reading)         { r.items(r.store.FollowFrom(r.ctx, topic, 0, warmlog.PositionAt(1))) }
 func followFrom(r *reading)     { r.items(r.store.FollowFrom(r.ctx, topic, 0, r.inQueue)) }
 func followMessages(r *reading) { r.items(r.store.FollowMessages(r.ctx, r.inLog)) }
-func followLog(r *reading)      { r.items(r.store.FollowLogFrom(r.ctx, warmlog.Position{})) }
-func followLogFrom(r *reading)  { r.items(r.store.FollowLogFrom(r.ctx, r.inLog)) }
+func followLog(r *reading)      { r.views(parts.Of(r.store).FollowLog(r.ctx, 0)) }
 func records(r *reading)        { r.views(r.store.Records(r.ctx, 0)) }
 
 // record reads each message that was ever appended.

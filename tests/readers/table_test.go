@@ -60,7 +60,7 @@ var table = []struct {
 	}},
 
 	// Positions and groups begin again after a deletion.
-	{[]reader{{"FollowFrom", atStore, followFrom}, {"Resume", atStore, resume}}, cells{
+	{[]reader{{"FollowFrom", atStore, followFrom}}, cells{
 		deleted: "a b c [beyond]", cut | expired: "3 4 5 [gone]", hidden | intact: "1 2 3 4 5",
 		corrupt: "1 3 4 5 [corrupt 2]",
 	}},
@@ -127,10 +127,6 @@ var table = []struct {
 	{[]reader{{"Records", atStore, records}, {"FollowLog", atStore, followLog}, {"cat --log", atTool, catLog}}, cells{
 		deleted: "0 1 2 3 4 5 a b c", cut | hidden | intact: "0 1 2 3 4 5", expired: "3 4 5",
 		corrupt: "0 1 3 4 5 [corrupt 2]",
-	}},
-	{[]reader{{"FollowLogFrom", atStore, followLogFrom}}, cells{
-		deleted: "1 2 3 4 5 a b c", cut | hidden | intact: "1 2 3 4 5", expired: "3 4 5 [gone]",
-		corrupt: "1 3 4 5 [corrupt 2]",
 	}},
 	{[]reader{{"Record", atStore, record}}, cells{
 		deleted: "0 1 2 3 4 5 a b c", cut | intact: "0 1 2 3 4 5", expired: "3 4 5 [gone, gone, gone]",

@@ -173,8 +173,8 @@ func appendFlushed(ctx context.Context, p *process, m *message.Message) (warmlog
 
 func appendAsync(_ context.Context, p *process, m *message.Message) (result warmlog.Appended, err error) {
 	done := make(chan struct{})
-	p.AppendAsync(m, func(a warmlog.Appended, failure error) {
-		result, err = a, failure
+	parts.Of(p.Store()).AppendAsync(m, false, func(a parts.Appended, failure error) {
+		result, err = warmlog.Appended(a), failure
 		close(done)
 	})
 	select {

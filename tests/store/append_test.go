@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -82,7 +83,7 @@ func TestAppendAsync(t *testing.T) {
 		last := int64(-1)
 		for i := range int64(n) {
 			done.Add(1)
-			s.AppendAsync(storetest.Message("orders", 0, i, 100), warmlog.StoreDefault, func(r warmlog.Appended, err error) {
+			parts.Of(s).AppendAsync(storetest.Message("orders", 0, i, 100), false, func(r parts.Appended, err error) {
 				if err != nil || r.QueueOffset != last+1 {
 					t.Errorf("%+v after %d: %v", r, last, err)
 				}
@@ -114,7 +115,9 @@ func TestAsyncAppendsAreInTheFileAtTheirCallback(t *testing.T) {
 				if m := storetest.Message("orders", id, i, 100+int(i%50/49)<<14); id == 0 {
 					written(s.Append(context.Background(), m))
 				} else {
-					s.AppendAsync(m, warmlog.StoreDefault, written)
+					parts.Of(s).AppendAsync(m, false, func(at parts.Appended, err error) {
+						written(warmlog.Appended(at), err)
+					})
 				}
 			}
 		}()
@@ -143,10 +146,10 @@ func TestAppendsFollowAdmission(t *testing.T) {
 		"none, then one": {nil, heldBy(1), 0},
 	} {
 		begin := func() { // the next admitted message changes the replicas
-			s.Replica().SetReplicas(func() error {
-				s.Replica().SetReplicas(func() error { return nil }, row.next)
+			parts.Of(s).SetReplicas(func() error {
+				parts.Of(s).SetReplicas(func() error { return nil }, row.next, nil)
 				return nil
-			}, row.now)
+			}, row.now, nil)
 		}
 		begin()
 		at, err := s.Append(ctx, m)
@@ -156,11 +159,11 @@ func TestAppendsFollowAdmission(t *testing.T) {
 		must(t, err)
 		begin()
 		results := make(chan warmlog.Appended, 1)
-		s.AppendAsync(m, warmlog.StoreDefault, func(at warmlog.Appended, err error) {
+		parts.Of(s).AppendAsync(m, false, func(at parts.Appended, err error) {
 			if err != nil {
 				t.Error(err)
 			}
-			results <- at
+			results <- warmlog.Appended(at)
 		})
 		async := waitfor.Receive(t, "the callback", results)
 		if at.Replicas != row.want || all[1].Replicas != row.want || async.Replicas != row.want {
@@ -189,13 +192,13 @@ func TestAppendAsyncWaitsForReplicasFromItsOwnStart(t *testing.T) {
 		results := make(chan warmlog.Appended, 10)
 		for i := range int64(4) {
 			if i%2 == 0 { // as another node of the same store would
-				s.Replica().SetReplicas(func() error { return nil }, held)
+				parts.Of(s).SetReplicas(func() error { return nil }, held, nil)
 			}
-			s.AppendAsync(storetest.Message("orders", 0, i, 100), warmlog.StoreDefault, func(at warmlog.Appended, err error) {
+			parts.Of(s).AppendAsync(storetest.Message("orders", 0, i, 100), false, func(at parts.Appended, err error) {
 				if !errors.Is(err, silent) {
 					t.Errorf("message %d: %v", i, err)
 				}
-				results <- at
+				results <- warmlog.Appended(at)
 			})
 			waitfor.Receive(t, "the wait for replicas", asked)
 		}
@@ -287,7 +290,7 @@ func TestAppendedMessagesAreFoundAtOnce(t *testing.T) {
 		},
 		"AppendAsync": func(s *warmlog.Store, m *message.Message) error {
 			done := make(chan error, 1)
-			s.AppendAsync(m, warmlog.StoreDefault, func(_ warmlog.Appended, err error) { done <- err })
+			parts.Of(s).AppendAsync(m, false, func(_ parts.Appended, err error) { done <- err })
 			return waitfor.Receive(t, "the callback", done)
 		},
 	}
@@ -346,12 +349,12 @@ func TestAsyncAppendNeedsReplicaThatJoinsDuringSync(t *testing.T) {
 	defer func() { must(t, s.Close()) }()
 	var answer error
 	lacks := errors.New("the new replica lacks the message")
-	s.Replica().SetReplicas(func() error { return nil }, func(context.Context, int64) (int, error) {
+	parts.Of(s).SetReplicas(func() error { return nil }, func(context.Context, int64) (int, error) {
 		defer func() { answer = lacks }()
 		return 0, answer
-	})
+	}, nil)
 	done := make(chan error, 1)
-	s.AppendAsync(storetest.Message("orders", 0, 0, 100), warmlog.Flushed, func(_ warmlog.Appended, err error) { done <- err })
+	parts.Of(s).AppendAsync(storetest.Message("orders", 0, 0, 100), true, func(_ parts.Appended, err error) { done <- err })
 	if err := waitfor.Receive(t, "the callback", done); !errors.Is(err, lacks) {
 		t.Errorf("the append returns %v", err)
 	}

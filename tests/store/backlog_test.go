@@ -55,7 +55,7 @@ func TestFullBacklogStopsOnlyProducers(t *testing.T) {
 		}
 		producers.Wait()
 		c := storetest.Condition(s, warmlog.CheckpointBlocked, s.Dir())
-		refuses := c != nil && c.Refuses && errors.Is(s.Replica().Writable(), warmlog.ErrBusy)
+		refuses := c != nil && c.Refuses && errors.Is(parts.Of(s).Writable(), warmlog.ErrBusy)
 		if !refuses || s.Stats().Written != written {
 			t.Errorf("%+v, want a refusal at the offset %d", s.Stats(), written)
 		}
@@ -105,32 +105,32 @@ func TestCloseDoesNotWaitForRoomInTheBacklog(t *testing.T) {
 func TestSlaveWithFullBacklogTakesNoRecordsButFollowsATruncation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, o := t.Context(), warmlog.Options{SegmentSize: 64 << 10}
-		master := storetest.Create(t, t.TempDir(), o).Replica()
+		master := storetest.Create(t, t.TempDir(), o)
 		o.Role = getmessage.Slave
-		slave := storetest.Create(t, t.TempDir(), o).Replica()
+		slave := storetest.Create(t, t.TempDir(), o)
 		copyRest := func() error {
-			from, to := slave.Ends().Written, master.Ends().Written
+			from, to := parts.Of(slave).Ends().Written, parts.Of(master).Ends().Written
 			records := make([]byte, to-from)
-			_, err := master.ReadRaw(from, records)
-			must(t, errors.Join(err, slave.SetVisibleLimit(to)))
-			return slave.AppendRaw(ctx, from, records)
+			_, err := parts.Of(master).ReadRaw(from, records)
+			must(t, errors.Join(err, parts.Of(slave).SetVisibleLimit(to)))
+			return parts.Of(slave).AppendRaw(ctx, from, records)
 		}
-		storetest.Append(t, master.Store, "orders", 0, 0, 10)
-		kept := master.Ends().Written
-		storetest.Append(t, master.Store, "other", 0, 0, 1)
+		storetest.Append(t, master, "orders", 0, 0, 10)
+		kept := parts.Of(master).Ends().Written
+		storetest.Append(t, master, "other", 0, 0, 1)
 		must(t, copyRest())
-		mend := fillBacklog(t, slave.Store)
+		mend := fillBacklog(t, slave)
 
-		storetest.Append(t, master.Store, "orders", 0, 10, 5)
+		storetest.Append(t, master, "orders", 0, 10, 5)
 		if err := copyRest(); !errors.Is(err, warmlog.ErrBusy) {
 			t.Errorf("the slave returns %v", err)
 		}
-		storetest.Whole(t, slave.Store, "orders", 0, 10)
+		storetest.Whole(t, slave, "orders", 0, 10)
 
 		mend() // no time passes, so the refusal still holds
-		must(t, slave.Truncate(ctx, kept))
+		must(t, parts.Of(slave).Truncate(ctx, kept))
 		time.Sleep(time.Second)
 		must(t, copyRest())
-		storetest.Whole(t, slave.Store, "orders", 0, 15)
+		storetest.Whole(t, slave, "orders", 0, 15)
 	})
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -89,7 +90,7 @@ func TestBatchKeyThatASingleMessageHasTaken(t *testing.T) {
 	wantOriginals(t, s, keyed("b"), batchOf("o0 o0"), among[1:2])
 	for i := range 20 { // the original may still be in the buffer
 		key := fmt.Sprint("async", i)
-		s.AppendAsync(unique(key), warmlog.StoreDefault, nil)
+		parts.Of(s).AppendAsync(unique(key), false, nil)
 		placed, err := s.Put(t.Context(), keyed(key), batchOf("o0 o0")...)
 		if err != nil || len(placed) != 1 || !placed[0].Duplicate || placed[0].QueueOffset != int64(4+i) {
 			t.Fatal(placed, err)
@@ -182,12 +183,12 @@ func TestDuplicateBatchWaitsForAllOfItsOriginal(t *testing.T) {
 		t.Fatal(err)
 	}
 	held := first[1].PhysicalOffset
-	s.Replica().SetReplicas(func() error { return nil }, func(_ context.Context, end int64) (int, error) {
+	parts.Of(s).SetReplicas(func() error { return nil }, func(_ context.Context, end int64) (int, error) {
 		if end > held {
 			return 0, errUnconfirmed
 		}
 		return 1, nil
-	})
+	}, nil)
 	placed, err := s.Put(t.Context(), keyed("k"), batchOf("o0")...)
 	if !errors.Is(err, errUnconfirmed) || !slices.Equal(placed, asDuplicates(first)) {
 		t.Fatal(placed, err)
@@ -198,7 +199,7 @@ func TestDuplicateBatchWaitsForAllOfItsOriginal(t *testing.T) {
 	flushed := keyedAt("k", 0)
 	flushed.Durability = warmlog.Flushed
 	wantOriginals(t, s, flushed, batchOf("o0 x0"), first)
-	if durable := s.Replica().Ends().Durable; durable < held {
+	if durable := parts.Of(s).Ends().Durable; durable < held {
 		t.Errorf("the log is durable up to %d, want %d", durable, held)
 	}
 }

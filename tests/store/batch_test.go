@@ -12,6 +12,8 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
@@ -73,7 +75,7 @@ func (l *batchLog) bytes(t *testing.T, from, to int64) []byte {
 	t.Helper()
 	b := make([]byte, to-from)
 	for at := from; at < to; {
-		n, err := l.Replica().ReadRaw(at, b[at-from:])
+		n, err := parts.Of(l).ReadRaw(at, b[at-from:])
 		must(t, err)
 		at += int64(n)
 	}
@@ -108,7 +110,7 @@ func (l *batchLog) crashed(t *testing.T, written int64) string {
 func (l *batchLog) slave(t *testing.T, o warmlog.Options, received int64) *warmlog.Store {
 	t.Helper()
 	s := storetest.Create(t, t.TempDir(), o)
-	must(t, s.Replica().AppendRaw(t.Context(), 0, l.bytes(t, 0, received)))
+	must(t, parts.Of(s).AppendRaw(t.Context(), 0, l.bytes(t, 0, received)))
 	return s
 }
 
@@ -134,7 +136,7 @@ func TestReaderSeesNoPartOfBatchAtAnyByte(t *testing.T) {
 	writeLog(t, dir, batchSegment, []byte{0})
 	reader := storetest.Open(t, dir, warmlog.Options{})
 	for i, b := range l.bytes(t, l.cuts[0], l.end) {
-		if e := reader.Replica().Ends(); e.Visible != l.cuts[0] || e.Failed != nil {
+		if e := parts.Of(reader).Ends(); e.Visible != l.cuts[0] || e.Failed != nil {
 			t.Fatalf("after %d bytes of the batch at %d: %+v", i, l.cuts[0], e)
 		}
 		writeLog(t, dir, l.cuts[0]+int64(i), []byte{b})
@@ -212,7 +214,7 @@ func TestSlaveHidesPartOfBatch(t *testing.T) {
 
 		s, _ = again(t, s, s.Dir(), o, i < 2)
 		sees(t, s, beforeBatch)
-		must(t, s.Replica().AppendRaw(t.Context(), received, l.bytes(t, received, l.end)))
+		must(t, parts.Of(s).AppendRaw(t.Context(), received, l.bytes(t, received, l.end)))
 		sees(t, s, beforeBatch+inBatch)
 	}
 }
@@ -222,16 +224,16 @@ func TestHighWatermarkStopsBeforeBatch(t *testing.T) {
 	l := newBatchLog(t)
 	o := batchOptions(getmessage.Slave)
 	s := l.slave(t, o, l.cuts[0])
-	must(t, s.Replica().SetVisibleLimit(0))
-	must(t, s.Replica().AppendRaw(t.Context(), l.cuts[0], l.bytes(t, l.cuts[0], l.end)))
+	must(t, parts.Of(s).SetVisibleLimit(0))
+	must(t, parts.Of(s).AppendRaw(t.Context(), l.cuts[0], l.bytes(t, l.cuts[0], l.end)))
 	reader := storetest.Open(t, s.Dir(), warmlog.Options{})
 	for _, limit := range append(l.cuts, l.end-1) {
-		must(t, s.Replica().SetVisibleLimit(limit))
+		must(t, parts.Of(s).SetVisibleLimit(limit))
 		sees(t, s, beforeBatch)
 		storetest.Whole(t, reader, "orders", 0, beforeBatch)
 	}
 	sees(t, storetest.Create(t, storetest.CopyRunning(t, s.Dir()), o), beforeBatch)
-	must(t, s.Replica().SetVisibleLimit(l.end))
+	must(t, parts.Of(s).SetVisibleLimit(l.end))
 	sees(t, s, beforeBatch+inBatch)
 	storetest.Whole(t, reader, "orders", 0, beforeBatch+inBatch)
 }
@@ -242,7 +244,7 @@ func TestPromotionRemovesPartOfBatch(t *testing.T) {
 	for _, received := range l.cuts[1:] {
 		t.Run(fmt.Sprint("received up to ", received), func(t *testing.T) {
 			s := l.slave(t, batchOptions(getmessage.Slave), received)
-			must(t, s.Replica().Flush(t.Context(), math.MaxInt64))
+			must(t, parts.Of(s).Flush(t.Context(), math.MaxInt64))
 			must(t, s.Checkpoint(t.Context())) // its durable offset lies within the batch
 			reopened := storetest.Create(t, storetest.CopyRunning(t, s.Dir()), batchOptions(getmessage.Master))
 			reopened, _ = again(t, reopened, reopened.Dir(), batchOptions(getmessage.Master), true)
@@ -265,15 +267,15 @@ func TestTruncationWithinBatchHidesItsRest(t *testing.T) {
 	sees(t, s, beforeBatch+inBatch)
 	must(t, s.Checkpoint(t.Context()))
 	off := l.cuts[4]
-	must(t, s.Replica().Truncate(t.Context(), off))
+	must(t, parts.Of(s).Truncate(t.Context(), off))
 	sees(t, s, beforeBatch)
 	s, _ = again(t, s, s.Dir(), o, true)
 	sees(t, s, beforeBatch)
 
 	next := batchWithKeys(beforeBatch+inBatch-1, 1)[0]
 	rec := message.AppendRecord(nil, next, next.BornHost, false)
-	message.Stamp(rec, beforeBatch+inBatch-1, off, s.Replica().Ends().Time, false)
-	must(t, s.Replica().AppendRaw(t.Context(), off, rec))
+	message.Stamp(rec, beforeBatch+inBatch-1, off, parts.Of(s).Ends().Time, false)
+	must(t, parts.Of(s).AppendRaw(t.Context(), off, rec))
 	sees(t, s, beforeBatch+inBatch)
 }
 
@@ -325,7 +327,7 @@ func TestReadersSeeWholeBatchesInAllQueues(t *testing.T) {
 func TestSubmitIsOneBatch(t *testing.T) {
 	t.Parallel()
 	s := storetest.Create(t, t.TempDir(), warmlog.Options{})
-	_, _, err := s.Replica().Submit(t.Context(), s.Replica().Term(), warmlog.Ordinary, batchWithKeys(0, 3)...)
+	_, _, err := parts.Of(s).Submit(t.Context(), work.Class{}, s.Replica().Term(), batchWithKeys(0, 3)...)
 	must(t, err)
 	var marks []bool
 	for v, err := range s.Records(t.Context(), 0) {

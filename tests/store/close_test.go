@@ -37,8 +37,8 @@ func TestCloseDuringLongCalls(t *testing.T) {
 				for range 20 {
 					dir := t.TempDir()
 					s := storetest.Create(t, dir, replicaOptions(d, getmessage.Slave))
-					must(t, s.Replica().SetVisibleLimit(0)) // leaves much to dispatch
-					replicate(t, s, leader, leader.Replica().Ends().Written)
+					must(t, parts.Of(s).SetVisibleLimit(0)) // leaves much to dispatch
+					replicate(t, s, leader, parts.Of(leader).Ends().Written)
 					if name != "SetRole" {
 						must(t, s.SetRole(ctx, getmessage.Master))
 					}
@@ -113,7 +113,7 @@ func TestCloseEndsScanForQueue(t *testing.T) {
 			Events: warmlog.Events{Closing: func(string) { resume() }}})
 		m, appended, want := storetest.Message("orders", 0, 1, 200), make(chan error, 1), int64(1)
 		if role == getmessage.Slave {
-			must(t, s.Replica().AppendRaw(ctx, old.Pos(), old.Encode(m, 1, old.Pos(), old.Time)))
+			must(t, parts.Of(s).AppendRaw(ctx, old.Pos(), old.Encode(m, 1, old.Pos(), old.Time)))
 			want++
 		} else {
 			go func() {

@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -67,7 +68,7 @@ func openCorrupt(dir string, places []int64, corrupt []byte) map[string]func(t *
 		"follower": func(t *testing.T, to string) *warmlog.Store {
 			s := storetest.Create(t, to, replicaOptions(warmlog.Written, getmessage.Slave))
 			for i, end := range places[1:] {
-				must(t, s.Replica().AppendRaw(ctx, places[i], corrupt[places[i]:end]))
+				must(t, parts.Of(s).AppendRaw(ctx, places[i], corrupt[places[i]:end]))
 				if i%2 == 0 {
 					must(t, s.Dispatch(ctx))
 				}
@@ -162,7 +163,7 @@ func TestFirstQueueOffsetOfAFollower(t *testing.T) {
 					o := replicaOptions(d, getmessage.Slave)
 					s := storetest.Create(t, dir, o)
 					for i, from := range places[:30] {
-						must(t, s.Replica().AppendRaw(ctx, from, moved[from:places[i+1]]))
+						must(t, parts.Of(s).AppendRaw(ctx, from, moved[from:places[i+1]]))
 						min, max, err := s.QueueBounds(ctx, "orders", int32(i%3))
 						must(t, err)
 						if min != first || max != first+int64(i/3)+1 {

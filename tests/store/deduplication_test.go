@@ -13,6 +13,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -146,23 +147,23 @@ func TestDuplicateWaitsLikeItsOriginal(t *testing.T) {
 	wantDuplicate(t, s, unique("confirmed"), confirmed)
 
 	// A slave with only the first message of the batch would remove it in a promotion.
-	s.Replica().SetReplicas(func() error { return nil }, func(_ context.Context, end int64) (int, error) {
+	parts.Of(s).SetReplicas(func() error { return nil }, func(_ context.Context, end int64) (int, error) {
 		if end > placed[1].PhysicalOffset {
 			return 0, errUnconfirmed
 		}
 		return 1, nil
-	})
+	}, nil)
 	if at, err := s.Append(t.Context(), unique("a")); !errors.Is(err, errUnconfirmed) || !at.Duplicate {
 		t.Fatal(at, err)
 	}
 	done := make(chan error, 1)
-	s.AppendAsync(unique("a"), warmlog.StoreDefault, func(_ warmlog.Appended, err error) { done <- err })
+	parts.Of(s).AppendAsync(unique("a"), false, func(_ parts.Appended, err error) { done <- err })
 	if err := waitfor.Receive(t, "the asynchronous duplicate", done); !errors.Is(err, errUnconfirmed) {
 		t.Fatal(err)
 	}
 
-	s.Replica().SetReplicas(nil, nil)
-	must(t, s.Replica().SetVisibleLimit(math.MaxInt64))
+	parts.Of(s).SetReplicas(nil, nil, nil)
+	must(t, parts.Of(s).SetVisibleLimit(math.MaxInt64))
 	last := wantNew(t, s, unique("unsynced"))
 	at, err := storetest.PutOne(t.Context(), s, warmlog.Flushed, unique("unsynced"))
 	if durable := s.Stats().OnDisk.Durable; err != nil || !at.Duplicate || durable <= last.PhysicalOffset {
@@ -175,9 +176,9 @@ func TestDuplicateOfABufferedMessageIsWritten(t *testing.T) {
 	s := storetest.Create(t, t.TempDir(), o)
 	for i := range 100 {
 		m := unique(fmt.Sprint(i))
-		s.AppendAsync(m, warmlog.StoreDefault, nil)
+		parts.Of(s).AppendAsync(m, false, nil)
 		at, err := s.Append(t.Context(), m)
-		if written := s.Replica().Ends().Written; err != nil || !at.Duplicate || written <= at.PhysicalOffset {
+		if written := parts.Of(s).Ends().Written; err != nil || !at.Duplicate || written <= at.PhysicalOffset {
 			t.Fatalf("%+v, %v; the log is written up to %d", at, err, written)
 		}
 	}
@@ -287,9 +288,9 @@ func TestPromotedSlaveKnowsTheKeysOfItsLog(t *testing.T) {
 			switch loss {
 			case "truncation":
 				replicate(t, slave, master, master.Stats().Written)
-				must(t, slave.Replica().Truncate(t.Context(), batch[0].PhysicalOffset))
+				must(t, parts.Of(slave).Truncate(t.Context(), batch[0].PhysicalOffset))
 			case "start over":
-				must(t, slave.Replica().StartOver(t.Context()))
+				must(t, parts.Of(slave).StartOver(t.Context()))
 				replicate(t, slave, master, batch[0].PhysicalOffset)
 			}
 			must(t, slave.SetRole(t.Context(), getmessage.Master))

@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -36,10 +37,10 @@ func TestDeletionOfALateQueueAfterAKill(t *testing.T) {
 				t.Run(fmt.Sprintf("durability %d, one queue %v, %d messages later", d, one, later), func(t *testing.T) {
 					live := t.TempDir()
 					s := storetest.Create(t, live, replicaOptions(d, getmessage.Slave))
-					n, err := leader.Replica().ReadRaw(replicaSegment, part)
+					n, err := parts.Of(leader).ReadRaw(replicaSegment, part)
 					must(t, err)
-					must(t, s.Replica().AppendRaw(ctx, replicaSegment, part[:n]))
-					replicate(t, s, leader, leader.Replica().Ends().Written)
+					must(t, parts.Of(s).AppendRaw(ctx, replicaSegment, part[:n]))
+					replicate(t, s, leader, parts.Of(leader).Ends().Written)
 					must(t, s.SetRole(ctx, getmessage.Master))
 					must(t, s.Checkpoint(ctx))
 					storetest.Append(t, s, "orders", 0, 150, later)
@@ -161,7 +162,7 @@ func TestDeletionBeyondEndKeepsNewMessages(t *testing.T) {
 			_, end := master.Bounds()
 			replicate(t, slave, master, end)
 			must(t, slave.Dispatch(ctx))
-			must(t, slave.Replica().ApplyDeletions([]warmlog.Deletion{{Topic: "orders", QueueID: 0, Position: end + 5000}}))
+			must(t, parts.Of(slave).ApplyDeletions([]warmlog.Deletion{{Topic: "orders", QueueID: 0, Position: end + 5000}}))
 			if reopened {
 				must(t, slave.Close())
 				slave = storetest.Create(t, dirs[1], replicaOptions(warmlog.Written, getmessage.Master))
@@ -225,13 +226,13 @@ func TestDeletionAboveWatermarkDoesNotBlockStore(t *testing.T) {
 	o := replicaOptions(warmlog.Written, getmessage.Master)
 	o.Events.Deleted = func(warmlog.Deletion) { close(begun) }
 	s := storetest.Create(t, t.TempDir(), o)
-	must(t, s.Replica().SetVisibleLimit(0))
+	must(t, parts.Of(s).SetVisibleLimit(0))
 	storetest.Append(t, s, "orders", 0, 0, 10)
 	deleted := make(chan error, 1)
 	go func() { deleted <- s.DeleteTopic(ctx, "orders") }()
 	waitfor.Receive(t, "the start of the scan", begun)
 	must(t, s.SetRole(ctx, getmessage.Slave))
-	must(t, s.Replica().SetVisibleLimit(math.MaxInt64))
+	must(t, parts.Of(s).SetVisibleLimit(math.MaxInt64))
 	must(t, waitfor.Receive(t, "the deletion", deleted))
 	if names := s.Queues(); len(names) > 0 {
 		t.Errorf("queues after the deletion: %v", names)
@@ -279,7 +280,7 @@ func TestReaderFollowsDeletionsInPairs(t *testing.T) {
 func TestTombstoneCannotNameAnotherDirectory(t *testing.T) {
 	s := storetest.Create(t, t.TempDir(), warmlog.Options{Role: getmessage.Slave})
 	for _, topic := range []string{"", "..", "../../other/consumequeue/orders", "a\x00"} {
-		if err := s.Replica().ApplyDeletions([]warmlog.Deletion{{Topic: topic, Position: 1 << 40}}); !errors.Is(err, warmlog.ErrInvalid) {
+		if err := parts.Of(s).ApplyDeletions([]warmlog.Deletion{{Topic: topic, Position: 1 << 40}}); !errors.Is(err, warmlog.ErrInvalid) {
 			t.Errorf("topic %q: %v", topic, err)
 		}
 	}
@@ -307,7 +308,7 @@ func TestDeletionRecordIsAppliedByRecovery(t *testing.T) {
 	o := replicaOptions(warmlog.Written, getmessage.Slave)
 	slave := storetest.Create(t, t.TempDir(), o)
 	storetest.Append(t, master, "orders", 0, 0, 150)
-	replicate(t, slave, master, master.Replica().Ends().Written)
+	replicate(t, slave, master, parts.Of(master).Ends().Written)
 	must(t, errors.Join(slave.Dispatch(t.Context()), slave.Checkpoint(t.Context())))
 	killed := storetest.CopyRunning(t, slave.Dir())
 	must(t, master.DeleteTopic(t.Context(), "orders"))

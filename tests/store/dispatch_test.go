@@ -8,6 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
@@ -25,7 +26,7 @@ func manyQueues(t testing.TB, n int32, each int64) (raw []byte) {
 	}
 	_, end := master.Bounds()
 	raw = make([]byte, end)
-	got, err := master.Replica().ReadRaw(0, raw)
+	got, err := parts.Of(master).ReadRaw(0, raw)
 	must(t, err)
 	if int64(got) != end {
 		t.Fatalf("%d of %d bytes", got, end)
@@ -38,10 +39,10 @@ func TestDispatchAllocatesLittle(t *testing.T) {
 	const queues, each = 16, 1000
 	raw, ctx := manyQueues(t, queues, each), context.Background()
 	slave := storetest.Create(t, t.TempDir(), warmlog.Options{SegmentSize: 8 << 20, Role: getmessage.Slave})
-	must(t, slave.Replica().SetVisibleLimit(0))
-	must(t, slave.Replica().AppendRaw(ctx, 0, raw))
+	must(t, parts.Of(slave).SetVisibleLimit(0))
+	must(t, parts.Of(slave).AppendRaw(ctx, 0, raw))
 	allocated := allocs.InProcess(t, func() {
-		must(t, slave.Replica().SetVisibleLimit(math.MaxInt64))
+		must(t, parts.Of(slave).SetVisibleLimit(math.MaxInt64))
 		must(t, slave.Dispatch(ctx))
 	})
 	if n := allocated.Objects; n > queues*each/2 {
@@ -64,10 +65,10 @@ func BenchmarkDispatch(b *testing.B) {
 			for b.Loop() {
 				b.StopTimer()
 				slave := storetest.Create(b, b.TempDir(), warmlog.Options{SegmentSize: 8 << 20, Role: getmessage.Slave})
-				must(b, slave.Replica().SetVisibleLimit(0))
-				must(b, slave.Replica().AppendRaw(ctx, 0, raw))
+				must(b, parts.Of(slave).SetVisibleLimit(0))
+				must(b, parts.Of(slave).AppendRaw(ctx, 0, raw))
 				b.StartTimer()
-				must(b, slave.Replica().SetVisibleLimit(math.MaxInt64))
+				must(b, parts.Of(slave).SetVisibleLimit(math.MaxInt64))
 				must(b, slave.Dispatch(ctx))
 				b.StopTimer()
 				must(b, slave.Close())

@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -64,13 +65,13 @@ var errUnconfirmed = errors.New("no replica has confirmed the message")
 
 // stallReplicas makes appends fail after their write, and hides their messages, as silent slaves do.
 func stallReplicas(t *testing.T, s *warmlog.Store) {
-	must(t, s.Replica().SetVisibleLimit(s.Stats().Written))
-	s.Replica().SetReplicas(func() error { return nil }, func(_ context.Context, end int64) (int, error) {
+	must(t, parts.Of(s).SetVisibleLimit(s.Stats().Written))
+	parts.Of(s).SetReplicas(func() error { return nil }, func(_ context.Context, end int64) (int, error) {
 		if _, visible := s.Bounds(); end > visible {
 			return 0, errUnconfirmed
 		}
 		return 1, nil
-	})
+	}, nil)
 }
 
 func TestExpectedEndCountsMessagesThatReadersDoNotSee(t *testing.T) {

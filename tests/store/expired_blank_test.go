@@ -14,7 +14,7 @@ func TestLogPositionAtTheEndOfExpiredRecords(t *testing.T) {
 	s := storetest.Create(t, t.TempDir(), expiringOptions())
 	end := storetest.Append(t, s, "orders", 0, 0, 500)
 	var items []warmlog.Item
-	for item, err := range s.FollowLogFrom(t.Context(), warmlog.Position{}) {
+	for item, err := range s.FollowMessages(t.Context(), warmlog.Position{}) {
 		must(t, err)
 		if items = append(items, item); int64(len(items)) == end {
 			break
@@ -33,7 +33,7 @@ func TestLogPositionAtTheEndOfExpiredRecords(t *testing.T) {
 			}
 			return false
 		}
-		s.FollowLogFrom(t.Context(), last.Position)(check)
-		s.FollowLogFrom(t.Context(), warmlog.PositionAt(last.Next))(check)
+		s.FollowMessages(t.Context(), last.Position)(check)
+		s.FollowMessages(t.Context(), warmlog.PositionAt(last.Next))(check)
 	}
 }

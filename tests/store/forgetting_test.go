@@ -36,7 +36,7 @@ func TestDeletedQueuesLeaveMemoryAndDisk(t *testing.T) {
 	slave := storetest.Create(t, t.TempDir(), o)
 	reader := storetest.Open(t, master.Dir(), warmlog.Options{})
 	follow := func() {
-		must(t, slave.Replica().ApplyDeletions(master.Deletions()))
+		must(t, parts.Of(slave).ApplyDeletions(master.Deletions()))
 		replicate(t, slave, master, master.Stats().Written)
 		must(t, slave.Dispatch(t.Context()))
 		reader.Bounds()
@@ -124,11 +124,11 @@ func TestAppendThatHoldsADeletedQueueContinuesTheNewOne(t *testing.T) {
 		deleteOrders(t, s)
 		storetest.Append(t, s, "orders", 0, 0, 2)
 	}))
-	r := s.Replica()
+	r := parts.Of(s)
 	large := &message.Message{Topic: "others", Body: make([]byte, segment-1000)}
-	at, wait, err := r.Submit(t.Context(), r.Term(), warmlog.Ordinary, storetest.Message("orders", 0, 2, 200), large)
+	at, wait, err := r.Submit(t.Context(), work.Class{}, r.Term(), storetest.Message("orders", 0, 2, 200), large)
 	must(t, err)
-	must(t, wait(t.Context()))
+	must(t, wait(t.Context(), work.Class{}))
 	if at[0].QueueOffset != 2 || len(s.Deletions()) != 1 {
 		t.Errorf("the message has offset %d after the deletions %v", at[0].QueueOffset, s.Deletions())
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -26,9 +27,9 @@ func eachPuller(t *testing.T, test func(t *testing.T, writer, reader *warmlog.St
 			r := storetest.Create(t, t.TempDir(), replicaOptions(warmlog.Written, getmessage.Slave))
 			test(t, w, r, func() {
 				if w.Replica().Term() > 1 && r.Stats().Written > keptEnd(t, w) {
-					must(t, r.Replica().Truncate(t.Context(), keptEnd(t, w)))
+					must(t, parts.Of(r).Truncate(t.Context(), keptEnd(t, w)))
 				}
-				must(t, r.Replica().ApplyDeletions(w.Deletions()))
+				must(t, parts.Of(r).ApplyDeletions(w.Deletions()))
 				replicate(t, r, w, w.Stats().Written)
 				must(t, r.Dispatch(t.Context()))
 			})
@@ -49,7 +50,7 @@ func keptEnd(t *testing.T, s *warmlog.Store) int64 {
 // truncateMaster removes the end of a master's log, as a fail-over does.
 func truncateMaster(t *testing.T, s *warmlog.Store, physical int64) {
 	must(t, s.SetRole(t.Context(), getmessage.Slave))
-	must(t, s.Replica().Truncate(t.Context(), physical))
+	must(t, parts.Of(s).Truncate(t.Context(), physical))
 	must(t, s.SetRole(t.Context(), getmessage.Master))
 }
 
@@ -125,7 +126,7 @@ func (p puller) receives(t *testing.T, s *warmlog.Store, from, to int64) {
 		}
 		must(t, err)
 		for _, v := range b.Records() {
-			if next > from || v.QueueOffset() >= from || !errors.Is(s.Replica().Writable(), warmlog.ErrReadOnly) {
+			if next > from || v.QueueOffset() >= from || !errors.Is(parts.Of(s).Writable(), warmlog.ErrReadOnly) {
 				must(t, storetest.Check(&v, "orders", 0, next))
 				next++
 			}

@@ -83,7 +83,7 @@ func TestHighWatermarkSurvivesRestart(t *testing.T) {
 		t.Run(fmt.Sprintf("%+v", row), func(t *testing.T) {
 			dir, o := t.TempDir(), replicaOptions(row.durability, getmessage.Slave)
 			slave := storetest.Create(t, dir, o)
-			must(t, slave.Replica().SetVisibleLimit(ends[shown-1]))
+			must(t, parts.Of(slave).SetVisibleLimit(ends[shown-1]))
 			replicate(t, slave, master, ends[all-1])
 			must(t, slave.Dispatch(ctx))
 			for range 2 {
@@ -92,11 +92,11 @@ func TestHighWatermarkSurvivesRestart(t *testing.T) {
 				if _, corruption := storetest.Verify(t, dir); len(corruption) > 0 {
 					t.Error(corruption)
 				}
-				if e := slave.Replica().Ends(); e.Visible != ends[shown-1] || e.Written != ends[all-1] {
+				if e := parts.Of(slave).Ends(); e.Visible != ends[shown-1] || e.Written != ends[all-1] {
 					t.Errorf("it ends at %d and shows up to %d, want %d and %d", e.Written, e.Visible, ends[all-1], ends[shown-1])
 				}
 			}
-			must(t, slave.Replica().SetVisibleLimit(ends[shown+4]))
+			must(t, parts.Of(slave).SetVisibleLimit(ends[shown+4]))
 			sees(t, slave, shown+5)
 			replicate(t, slave, master, ends[all+9])
 			slave, dir = again(t, slave, dir, o, row.kill)
@@ -107,7 +107,7 @@ func TestHighWatermarkSurvivesRestart(t *testing.T) {
 				withKeys(t, slave, next, 1)
 				next++
 			} else {
-				must(t, slave.Replica().SetVisibleLimit(math.MaxInt64))
+				must(t, parts.Of(slave).SetVisibleLimit(math.MaxInt64))
 			}
 			sees(t, slave, next)
 			slave, dir = again(t, slave, dir, o, row.kill)
@@ -127,7 +127,7 @@ func TestHighWatermarkOfFormerMaster(t *testing.T) {
 		dir, o := t.TempDir(), replicaOptions(warmlog.Written, getmessage.Master)
 		s := storetest.Create(t, dir, o)
 		ends := withKeys(t, s, 0, 30)
-		must(t, s.Replica().SetVisibleLimit(ends[29]))
+		must(t, parts.Of(s).SetVisibleLimit(ends[29]))
 		withKeys(t, s, 30, 10)
 		s, dir = again(t, s, dir, replicaOptions(warmlog.Written, getmessage.Slave), kill)
 		sees(t, s, 30)
@@ -165,11 +165,11 @@ func TestHighWatermarkAfterCorruption(t *testing.T) {
 		dir, copied, o := t.TempDir(), t.TempDir(), replicaOptions(warmlog.Written, getmessage.Slave)
 		synctest.Test(t, func(t *testing.T) { // no checkpoint in the background
 			slave := storetest.Create(t, dir, o)
-			must(t, slave.Replica().SetVisibleLimit(ends[39]))
+			must(t, parts.Of(slave).SetVisibleLimit(ends[39]))
 			replicate(t, slave, master, ends[99])
 			must(t, slave.Dispatch(ctx))
 			must(t, slave.Checkpoint(ctx))
-			must(t, slave.Replica().SetVisibleLimit(ends[59]))
+			must(t, parts.Of(slave).SetVisibleLimit(ends[59]))
 			must(t, slave.Dispatch(ctx))
 			must(t, os.CopyFS(copied, os.DirFS(dir)))
 			must(t, slave.Close())
@@ -177,11 +177,11 @@ func TestHighWatermarkAfterCorruption(t *testing.T) {
 		row.corruption(layout.Store(copied))
 		slave := storetest.Create(t, copied, o)
 		sees(t, slave, int64(row.shown))
-		if got := slave.Replica().Ends().Written; got != ends[row.there-1] {
+		if got := parts.Of(slave).Ends().Written; got != ends[row.there-1] {
 			t.Errorf("the log ends at %d, want %d", got, ends[row.there-1])
 		}
 		replicate(t, slave, master, ends[99])
-		must(t, slave.Replica().SetVisibleLimit(ends[99]))
+		must(t, parts.Of(slave).SetVisibleLimit(ends[99]))
 		sees(t, slave, 100)
 		must(t, slave.Close())
 		if _, corruption := storetest.Verify(t, copied); len(corruption) > 0 {
@@ -207,7 +207,7 @@ func TestConsumersReadUpToHighWatermark(t *testing.T) {
 			o := replicaOptions(d, getmessage.Master)
 			s := storetest.Create(t, t.TempDir(), o)
 			defer s.Close()
-			must(t, s.Replica().SetVisibleLimit(0))
+			must(t, parts.Of(s).SetVisibleLimit(0))
 			var ends []int64
 			for off := range int64(40) {
 				r, err := s.Append(ctx, storetest.Message("orders", 0, off, 700))
@@ -216,7 +216,7 @@ func TestConsumersReadUpToHighWatermark(t *testing.T) {
 			}
 			last := ends[len(ends)-1]
 			for _, limit := range []int64{-5, 0, 1, ends[0] - 1, ends[0], ends[0] + 1, ends[2], ends[1], replicaSegment - 1, replicaSegment, replicaSegment + 1, ends[30] + 9, last - 1, last, math.MaxInt64} {
-				must(t, s.Replica().SetVisibleLimit(limit))
+				must(t, parts.Of(s).SetVisibleLimit(limit))
 				must(t, s.Dispatch(ctx))
 				whole := int64(0)
 				for whole < 40 && ends[whole] <= max(limit, s.Stats().Visible) {
@@ -260,17 +260,17 @@ func TestAwaitReturnsOnAppend(t *testing.T) {
 		buf := make([]byte, 4096)
 		for off := int64(0); ; {
 			end := int64(0)
-			err := s.Replica().Await(ctx, func() bool { end = s.Replica().Ends().Written; return end > off })
+			err := parts.Of(s).Await(ctx, func() bool { end = parts.Of(s).Ends().Written; return end > off })
 			if err != nil {
 				ended <- err
 				return
 			}
-			n, err := s.Replica().ReadRaw(off, buf)
+			n, err := parts.Of(s).ReadRaw(off, buf)
 			if errors.Is(err, warmlog.ErrClosed) { // closed before all was read
 				ended <- err
 				return
 			}
-			if n == 0 || err != nil || off+int64(n) > s.Replica().Ends().Written {
+			if n == 0 || err != nil || off+int64(n) > parts.Of(s).Ends().Written {
 				t.Errorf("at %d of %d: %d bytes, %v", off, end, n, err)
 			}
 			off += int64(n)
@@ -281,18 +281,18 @@ func TestAwaitReturnsOnAppend(t *testing.T) {
 		must(t, err)
 	}
 	_, end := s.Bounds()
-	if n, err := s.Replica().ReadRaw(end, make([]byte, 10)); n != 0 || err != nil {
+	if n, err := parts.Of(s).ReadRaw(end, make([]byte, 10)); n != 0 || err != nil {
 		t.Error("at the end:", n, err)
 	}
-	if _, err := s.Replica().ReadRaw(end+1, make([]byte, 10)); !errors.Is(err, warmlog.ErrBeyond) {
+	if _, err := parts.Of(s).ReadRaw(end+1, make([]byte, 10)); !errors.Is(err, warmlog.ErrBeyond) {
 		t.Error("after the end:", err)
 	}
-	if _, err := s.Replica().ReadRaw(-1, make([]byte, 10)); !errors.Is(err, warmlog.ErrGone) {
+	if _, err := parts.Of(s).ReadRaw(-1, make([]byte, 10)); !errors.Is(err, warmlog.ErrGone) {
 		t.Error("before the beginning:", err)
 	}
 	gone, cancel := context.WithCancel(ctx)
 	cancel()
-	if err := s.Replica().Await(gone, func() bool { return false }); !errors.Is(err, context.Canceled) {
+	if err := parts.Of(s).Await(gone, func() bool { return false }); !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
 	must(t, s.Close())
@@ -308,25 +308,25 @@ func TestMasterContinuesAfterHiddenRecords(t *testing.T) {
 	storetest.Append(t, master, "orders", 0, 0, 3)
 	storetest.Append(t, master, "deleted", 0, 0, 3)
 	storetest.Append(t, master, "renewed", 0, 0, 3)
-	shown := master.Replica().Ends().Written
+	shown := parts.Of(master).Ends().Written
 	storetest.Append(t, master, "orders", 0, 3, 2)
 	storetest.Append(t, master, "deleted", 0, 3, 1)
 	storetest.Append(t, master, "new", 0, 0, 2)
 	must(t, master.DeleteTopic(ctx, "deleted"))
 	must(t, master.DeleteTopic(ctx, "renewed"))
 	storetest.Append(t, master, "renewed", 0, 0, 1)
-	log := make([]byte, master.Replica().Ends().Written)
-	_, err := master.Replica().ReadRaw(0, log)
+	log := make([]byte, parts.Of(master).Ends().Written)
+	_, err := parts.Of(master).ReadRaw(0, log)
 	must(t, err)
 
 	for _, reopens := range []bool{false, true} {
 		dir, o := t.TempDir(), warmlog.Options{Role: getmessage.Slave}
 		s := storetest.Create(t, dir, o)
-		must(t, s.Replica().SetVisibleLimit(shown))
-		must(t, s.Replica().AppendRaw(ctx, 0, log[:shown]))
+		must(t, parts.Of(s).SetVisibleLimit(shown))
+		must(t, parts.Of(s).AppendRaw(ctx, 0, log[:shown]))
 		must(t, s.Dispatch(ctx))
-		must(t, s.Replica().ApplyDeletions(master.Deletions()))
-		must(t, s.Replica().AppendRaw(ctx, shown, log[shown:]))
+		must(t, parts.Of(s).ApplyDeletions(master.Deletions()))
+		must(t, parts.Of(s).AppendRaw(ctx, shown, log[shown:]))
 		if reopens {
 			must(t, s.Close())
 			s = storetest.Create(t, dir, o)
@@ -340,7 +340,7 @@ func TestMasterContinuesAfterHiddenRecords(t *testing.T) {
 			}
 		}
 		storetest.Whole(t, s, "orders", 0, 3)
-		must(t, s.Replica().SetVisibleLimit(math.MaxInt64))
+		must(t, parts.Of(s).SetVisibleLimit(math.MaxInt64))
 		must(t, s.Dispatch(ctx))
 		for topic, end := range ends {
 			storetest.Whole(t, s, topic, 0, end+1)

@@ -16,6 +16,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/checkpoint"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
@@ -175,7 +176,7 @@ func changeQueues(t *testing.T, s *warmlog.Store, random *rand.Rand) {
 		case 9:
 			must(t, s.Checkpoint(ctx))
 			must(t, s.SetRole(ctx, getmessage.Slave))
-			must(t, errors.Join(s.Replica().Truncate(ctx, end), s.SetRole(ctx, getmessage.Master)))
+			must(t, errors.Join(parts.Of(s).Truncate(ctx, end), s.SetRole(ctx, getmessage.Master)))
 		case 10:
 			if err := os.Remove(layout.Store(s.Dir()).QueueTable(random.IntN(2))); !os.IsNotExist(err) {
 				must(t, err)

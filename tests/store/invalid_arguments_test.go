@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 )
@@ -45,7 +46,7 @@ func TestMissingArgumentsDoNotPanic(t *testing.T) {
 	if _, err := s.Put(ctx, warmlog.PutOptions{Durability: 9}, valid); !errors.Is(err, warmlog.ErrInvalid) {
 		t.Errorf("unknown durability: %v", err)
 	}
-	s.AppendAsync(&message.Message{Topic: "orders"}, warmlog.Flushed, nil)
+	parts.Of(s).AppendAsync(&message.Message{Topic: "orders"}, true, nil)
 	if err := s.Get(ctx, nil, new(getmessage.Batch)); err == nil {
 		t.Error("Get accepts no request")
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 )
@@ -90,7 +91,7 @@ func (l *sparseLog) reopen(t *testing.T, change func(layout.Store)) {
 func (l *sparseLog) truncate(t *testing.T, n int) {
 	t.Helper()
 	must(t, l.SetRole(t.Context(), getmessage.Slave))
-	must(t, l.Replica().Truncate(t.Context(), l.all[n]))
+	must(t, parts.Of(l).Truncate(t.Context(), l.all[n]))
 	must(t, l.SetRole(t.Context(), getmessage.Master))
 	kept, _ := slices.BinarySearch(l.keyed, l.all[n])
 	l.all, l.keyed = l.all[:n], l.keyed[:kept]

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
@@ -36,9 +37,9 @@ func TestPullFromLaggingReplica(t *testing.T) {
 		must(t, master.Dispatch(ctx))
 		// The slave's log begins at the third segment, and ends at the 80th message.
 		buf := make([]byte, replicaSegment)
-		n, err := master.Replica().ReadRaw(2*replicaSegment, buf)
+		n, err := parts.Of(master).ReadRaw(2*replicaSegment, buf)
 		must(t, err)
-		must(t, slave.Replica().AppendRaw(ctx, 2*replicaSegment, buf[:n]))
+		must(t, parts.Of(slave).AppendRaw(ctx, 2*replicaSegment, buf[:n]))
 		replicate(t, slave, master, ends[79])
 		must(t, slave.Dispatch(ctx))
 		low, _, err := slave.QueueBounds(ctx, "orders", 0)
@@ -92,12 +93,12 @@ func TestPullFromLaggingReplica(t *testing.T) {
 		}
 
 		// Messages above the high watermark are on their way, not missing.
-		must(t, slave.Replica().SetVisibleLimit(ends[90]))
+		must(t, parts.Of(slave).SetVisibleLimit(ends[90]))
 		replicate(t, slave, master, ends[all-1])
 		must(t, slave.Dispatch(ctx))
 		ask(slave, "orders", 91, answer{getmessage.OffsetOverflowOne, 91, getmessage.NotYet})
 		ask(slave, "orders", 95, answer{getmessage.OffsetOverflowBadly, 95, getmessage.NotYet})
-		must(t, slave.Replica().SetVisibleLimit(ends[all-1]))
+		must(t, parts.Of(slave).SetVisibleLimit(ends[all-1]))
 		must(t, slave.Dispatch(ctx))
 		must(t, slave.Get(ctx, &getmessage.Request{Topic: "orders", Offset: 95}, &b))
 		if b.Status != getmessage.Found || b.Records()[0].QueueOffset() != 95 {
@@ -107,7 +108,7 @@ func TestPullFromLaggingReplica(t *testing.T) {
 
 		// The master was truncated below messages that the slave has served. The slave follows, and its
 		// consumers keep their offsets.
-		must(t, slave.Replica().Truncate(ctx, ends[84]))
+		must(t, parts.Of(slave).Truncate(ctx, ends[84]))
 		ask(slave, "orders", 95, answer{getmessage.OffsetOverflowBadly, 95, getmessage.NotYet})
 		must(t, master.Close())
 		must(t, slave.Close())

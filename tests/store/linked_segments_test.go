@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
@@ -20,8 +21,8 @@ func TestLinkedSegmentsAreRemoved(t *testing.T) {
 	for _, relative := range []bool{false, true} {
 		for name, remove := range map[string]func(s *warmlog.Store) error{
 			"retention":  func(s *warmlog.Store) error { _, err := s.Retain(ctx); return err },
-			"start over": func(s *warmlog.Store) error { return s.Replica().StartOver(ctx) },
-			"truncate":   func(s *warmlog.Store) error { return s.Replica().Truncate(ctx, 0) },
+			"start over": func(s *warmlog.Store) error { return parts.Of(s).StartOver(ctx) },
+			"truncate":   func(s *warmlog.Store) error { return parts.Of(s).Truncate(ctx, 0) },
 		} {
 			t.Run(fmt.Sprintf("%s, relative %v", name, relative), func(t *testing.T) {
 				dir, other := filepath.Join(t.TempDir(), "store"), filepath.Join(t.TempDir(), "larger")

@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/offline"
@@ -36,7 +37,7 @@ func runAgain(t *testing.T, s *warmlog.Store, dir string, o warmlog.Options, n i
 	storetest.Sound(t, s)
 	if o.SegmentSize == replicaSegment {
 		follower := storetest.Create(t, t.TempDir(), replicaOptions(warmlog.Written, getmessage.Slave))
-		replicate(t, follower, s, s.Replica().Ends().Written)
+		replicate(t, follower, s, parts.Of(s).Ends().Written)
 		storetest.Whole(t, follower, "orders", 0, n)
 		must(t, follower.Close())
 	}

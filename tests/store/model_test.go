@@ -12,14 +12,14 @@ import (
 	"testing"
 	"time"
 
-	"pgregory.net/rapid"
-
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/offline"
+	"pgregory.net/rapid"
 )
 
 type queueID struct {
@@ -259,7 +259,7 @@ func (m *storeModel) truncate(t *rapid.T) {
 	// Prefer the end, so that the log grows.
 	at := begins[len(begins)-1-min(len(begins)-1, rapid.IntRange(0, 1<<rapid.IntRange(0, 7).Draw(t, "far")).Draw(t, "back"))]
 	must(t, m.store.SetRole(ctx, getmessage.Slave))
-	must(t, m.store.Replica().Truncate(ctx, at))
+	must(t, parts.Of(m.store).Truncate(ctx, at))
 	must(t, m.store.SetRole(ctx, getmessage.Master))
 	at = batches[at]
 	for q, all := range m.queues {

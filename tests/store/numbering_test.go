@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/commitlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
@@ -43,10 +45,10 @@ func hasBounds(t *testing.T, s *warmlog.Store, topic string, id int32, low, high
 // adopt gives a slave the numbering at the beginning of both logs.
 func adopt(t *testing.T, slave, master *warmlog.Store) {
 	t.Helper()
-	at := max(master.Replica().Ends().Min, slave.Replica().Ends().Min)
-	list, err := master.Replica().Numbering(t.Context(), at)
+	at := max(parts.Of(master).Ends().Min, parts.Of(slave).Ends().Min)
+	list, err := parts.Of(master).Numbering(t.Context(), at)
 	must(t, err)
-	must(t, slave.Replica().AdoptNumbering(t.Context(), at, list))
+	must(t, parts.Of(slave).AdoptNumbering(t.Context(), at, list))
 }
 
 func newSlave(t *testing.T, dir string) *warmlog.Store {
@@ -127,8 +129,8 @@ func TestNumberingIsAdoptedAfterTheCopy(t *testing.T) {
 	slave, end := newSlave(t, t.TempDir()), master.Stats().Written
 	begin := end - end%replicaSegment
 	b := make([]byte, end-begin)
-	_, err := master.Replica().ReadRaw(begin, b)
-	must(t, errors.Join(err, slave.Replica().AppendRaw(t.Context(), begin, b)))
+	_, err := parts.Of(master).ReadRaw(begin, b)
+	must(t, errors.Join(err, parts.Of(slave).AppendRaw(t.Context(), begin, b)))
 
 	adopt(t, slave, master)
 	hasBounds(t, slave, "newer", 0, 0, 3)
@@ -141,8 +143,8 @@ func TestNumberingIsAdoptedAfterTheCopy(t *testing.T) {
 func TestIdleSlaveWritesTheFilesOfAdoptedQueues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slave := newSlave(t, t.TempDir())
-		list := []warmlog.QueueStart{{Topic: "quiet", Offset: 7}}
-		must(t, slave.Replica().AdoptNumbering(t.Context(), replicaSegment, list))
+		list := []consumequeue.Start{{Topic: "quiet", Offset: 7}}
+		must(t, parts.Of(slave).AdoptNumbering(t.Context(), replicaSegment, list))
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		if !consumequeue.AnyFile(layout.Store(slave.Dir()).ConsumeQueue(), slave.Queues()) {
@@ -153,16 +155,16 @@ func TestIdleSlaveWritesTheFilesOfAdoptedQueues(t *testing.T) {
 
 func TestStartOverForgetsTheAdoption(t *testing.T) {
 	master, slave := expiredMaster(t), newSlave(t, t.TempDir())
-	if !master.Replica().IsNumbered() {
+	if !parts.Of(master).IsNumbered() {
 		t.Error("a store that has had the whole log does not count as numbered")
 	}
 	adopt(t, slave, master)
 	must(t, slave.Close())
-	if slave = newSlave(t, slave.Dir()); !slave.Replica().IsNumbered() {
+	if slave = newSlave(t, slave.Dir()); !parts.Of(slave).IsNumbered() {
 		t.Error("a restart has forgotten the adoption")
 	}
-	must(t, slave.Replica().StartOver(t.Context()))
-	if replicate(t, slave, master, master.Stats().Written); slave.Replica().IsNumbered() {
+	must(t, parts.Of(slave).StartOver(t.Context()))
+	if replicate(t, slave, master, master.Stats().Written); parts.Of(slave).IsNumbered() {
 		t.Error("a new copy counts as numbered")
 	}
 }
@@ -170,7 +172,7 @@ func TestStartOverForgetsTheAdoption(t *testing.T) {
 // A node that waited here could not end its connection, and so would never get a further record.
 func TestDispatchDoesNotWaitInALogThatBeginsLateAndShowsNothing(t *testing.T) {
 	master, slave := expiredMaster(t), newSlave(t, t.TempDir())
-	must(t, slave.Replica().SetVisibleLimit(0))
+	must(t, parts.Of(slave).SetVisibleLimit(0))
 	replicate(t, slave, master, master.Stats().Written)
 	waitfor.Call(t, "dispatch", slave.Dispatch)
 }
@@ -188,7 +190,7 @@ func TestDeletionEndsAnAdoptedNumbering(t *testing.T) {
 			if deleted == "before the adoption" {
 				adopt(t, slave, master)
 			}
-			must(t, slave.Replica().ApplyDeletions(master.Deletions()))
+			must(t, parts.Of(slave).ApplyDeletions(master.Deletions()))
 			if deleted == "after it, with a kill" {
 				slave = newSlave(t, storetest.CopyRunning(t, slave.Dir()))
 			}
@@ -215,7 +217,7 @@ func TestBackupFollowsASlaveThatStartsOver(t *testing.T) {
 	slave, backup := newSlave(t, t.TempDir()), filepath.Join(t.TempDir(), "backup")
 	replicate(t, slave, master, master.Stats().Written)
 	must(t, slave.Snapshot(t.Context(), backup))
-	must(t, slave.Replica().StartOver(t.Context()))
+	must(t, parts.Of(slave).StartOver(t.Context()))
 	adopt(t, slave, expiredMaster(t))
 	must(t, slave.Snapshot(t.Context(), backup))
 }
@@ -223,20 +225,20 @@ func TestBackupFollowsASlaveThatStartsOver(t *testing.T) {
 func TestNumberingRefusesWrongArguments(t *testing.T) {
 	master, slave := expiredMaster(t), newSlave(t, t.TempDir())
 	numbering := func(at int64) error {
-		_, err := master.Replica().Numbering(t.Context(), at)
+		_, err := parts.Of(master).Numbering(t.Context(), at)
 		return err
 	}
-	adoption := func(s *warmlog.Store, at int64, list ...warmlog.QueueStart) error {
-		return s.Replica().AdoptNumbering(t.Context(), at, list)
+	adoption := func(s *warmlog.Store, at int64, list ...consumequeue.Start) error {
+		return parts.Of(s).AdoptNumbering(t.Context(), at, list)
 	}
 	for i, row := range []struct{ got, want error }{
 		{numbering(0), warmlog.ErrGone},
 		{numbering(master.Stats().Written + 1), warmlog.ErrBeyond},
 		{adoption(master, master.Stats().Min), warmlog.ErrRole},
-		{adoption(slave, replicaSegment+1), warmlog.ErrDiscontinuous},
-		{adoption(slave, -replicaSegment), warmlog.ErrDiscontinuous},
-		{adoption(slave, replicaSegment, warmlog.QueueStart{Topic: "../x", Offset: 1}), warmlog.ErrInvalid},
-		{adoption(slave, replicaSegment, warmlog.QueueStart{Topic: "x", Offset: -1}), warmlog.ErrInvalid},
+		{adoption(slave, replicaSegment+1), commitlog.ErrDiscontinuous},
+		{adoption(slave, -replicaSegment), commitlog.ErrDiscontinuous},
+		{adoption(slave, replicaSegment, consumequeue.Start{Topic: "../x", Offset: 1}), warmlog.ErrInvalid},
+		{adoption(slave, replicaSegment, consumequeue.Start{Topic: "x", Offset: -1}), warmlog.ErrInvalid},
 	} {
 		if !errors.Is(row.got, row.want) {
 			t.Errorf("row %d: got %v, want %v", i, row.got, row.want)
@@ -251,12 +253,12 @@ func TestNumberingRefusesWrongArguments(t *testing.T) {
 func TestSlaveThatStartsOverTakesEarlierDeletions(t *testing.T) {
 	former, slave := expiredMaster(t), newSlave(t, t.TempDir())
 	adopt(t, slave, former)
-	must(t, slave.Replica().StartOver(t.Context()))
+	must(t, parts.Of(slave).StartOver(t.Context()))
 
 	master := storetest.Create(t, t.TempDir(), replicaOptions(warmlog.Written, getmessage.Master))
 	storetest.Append(t, master, "quiet", 0, 0, 7)
 	must(t, master.DeleteQueue(t.Context(), "quiet", 0))
-	must(t, slave.Replica().ApplyDeletions(master.Replica().Deletions()))
+	must(t, parts.Of(slave).ApplyDeletions(master.Deletions()))
 	replicate(t, slave, master, master.Stats().Written)
 	must(t, slave.Dispatch(t.Context()))
 	hasBounds(t, slave, "quiet", 0, 0, 0)

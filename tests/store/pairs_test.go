@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -101,7 +102,7 @@ func TestQueueThatReturnsWithoutItsTombstoneIsReported(t *testing.T) {
 	o := pairOptions
 	o.Role, o.PauseRetention = getmessage.Slave, true
 	s := storetest.Create(t, string(p.Store), o)
-	must(t, s.Replica().ApplyDeletions([]warmlog.Deletion{{Topic: "t", Position: s.Replica().Ends().Written}}))
+	must(t, parts.Of(s).ApplyDeletions([]warmlog.Deletion{{Topic: "t", Position: parts.Of(s).Ends().Written}}))
 	must(t, s.SetRole(t.Context(), getmessage.Master))
 	storetest.Append(t, s, "other", 0, 0, 1)
 	must(t, s.Close())

@@ -13,6 +13,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 )
@@ -49,7 +50,7 @@ func TestPullWaitsForAMatchingMessage(t *testing.T) {
 		var b getmessage.Batch
 		defer b.Release()
 		storetest.Append(t, w, "orders", 0, 0, 150)
-		time.AfterFunc(time.Second, func() { w.AppendAsync(&message.Message{Topic: "orders", Tags: "rare"}, 0, nil) })
+		time.AfterFunc(time.Second, func() { parts.Of(w).AppendAsync(&message.Message{Topic: "orders", Tags: "rare"}, false, nil) })
 		req := getmessage.Request{Topic: "orders", Filter: getmessage.NewTagFilter("rare", true)}
 		must(t, r.Pull(ctx, &req, &b))
 		if len(b.Records()) != 1 || b.NextOffset != 151 {
@@ -104,7 +105,7 @@ func TestPullAnyTakesTurns(t *testing.T) {
 			storetest.Append(t, w, "orders", int32(id), 0, n)
 			reqs = append(reqs, getmessage.Request{Topic: "orders", QueueID: int32(id), MaxMessages: 1})
 		}
-		time.AfterFunc(time.Second, func() { w.AppendAsync(&message.Message{Topic: "orders", QueueID: 3}, 0, nil) })
+		time.AfterFunc(time.Second, func() { parts.Of(w).AppendAsync(&message.Message{Topic: "orders", QueueID: 3}, false, nil) })
 		last := -1
 		for n := range 41 {
 			i, err := r.PullAny(ctx, reqs, &b)
@@ -140,14 +141,14 @@ func (f followed) item(want error) warmlog.Item {
 	return item
 }
 
-// eachIterator runs a test with FollowFrom and FollowLogFrom of each reader.
+// eachIterator runs a test with FollowFrom and FollowMessages of each reader.
 func eachIterator(t *testing.T, test func(t *testing.T, w *warmlog.Store, follow func(from int64) followed)) {
 	storetest.Each(t, map[string]bool{"queue": false, "log": true}, func(t *testing.T, log bool) {
 		eachReader(t, func(t *testing.T, ctx context.Context, w, r *warmlog.Store) {
 			test(t, w, func(from int64) followed {
 				items := r.FollowFrom(ctx, "orders", 0, warmlog.PositionAt(from))
 				if log {
-					items = r.FollowLogFrom(ctx, warmlog.PositionAt(from))
+					items = r.FollowMessages(ctx, warmlog.PositionAt(from))
 				}
 				next, stop := iter.Pull2(items)
 				t.Cleanup(stop)
@@ -198,7 +199,7 @@ func TestFollowReturnsToATruncation(t *testing.T) {
 		f.messages(0, 6)
 		time.Sleep(2 * time.Second)
 		must(t, w.SetRole(t.Context(), getmessage.Slave))
-		must(t, w.Replica().Truncate(t.Context(), cut))
+		must(t, parts.Of(w).Truncate(t.Context(), cut))
 		must(t, w.SetRole(t.Context(), getmessage.Master))
 		storetest.Append(t, w, "orders", 0, 3, 7)
 		if f.item(warmlog.ErrBeyond).Next == 0 { // a read-only store
@@ -247,10 +248,10 @@ func TestFollowLogOnASlaveWaitsForItsPositionAndTheWatermark(t *testing.T) {
 			storetest.Append(t, master, "orders", 0, int64(i), 1)
 			_, ends[i] = master.Bounds()
 		}
-		must(t, slave.Replica().SetVisibleLimit(ends[1]))
+		must(t, parts.Of(slave).SetVisibleLimit(ends[1]))
 		time.AfterFunc(time.Second, func() { replicate(t, slave, master, ends[2]) })
 		time.AfterFunc(time.Minute, func() { slave.Close() })
-		next, stop := iter.Pull2(slave.FollowLogFrom(t.Context(), warmlog.PositionAt(ends[0])))
+		next, stop := iter.Pull2(slave.FollowMessages(t.Context(), warmlog.PositionAt(ends[0])))
 		defer stop()
 		f := followed{t, next}
 		f.messages(1, 2)
@@ -276,7 +277,7 @@ func TestReaderStaysAtTheEndOfATruncatedLog(t *testing.T) {
 		preallocate()
 		r := storetest.Open(t, w.Dir(), warmlog.Options{})
 		must(t, w.SetRole(t.Context(), getmessage.Slave))
-		must(t, w.Replica().Truncate(t.Context(), cut))
+		must(t, parts.Of(w).Truncate(t.Context(), cut))
 		preallocate()
 		time.Sleep(2 * time.Second)
 		if _, end := r.Bounds(); end != cut {
@@ -288,7 +289,7 @@ func TestReaderStaysAtTheEndOfATruncatedLog(t *testing.T) {
 func TestFollowSkipsTheCorruptEndOfASegment(t *testing.T) {
 	eachIterator(t, func(t *testing.T, w *warmlog.Store, follow func(int64) followed) {
 		storetest.Append(t, w, "orders", 0, 0, 70)
-		second, err := w.Replica().QueueOffset(t.Context(), "orders", 0, replicaSegment)
+		second, err := parts.Of(w).QueueOffset(t.Context(), "orders", 0, replicaSegment)
 		must(t, err)
 		var last int64
 		for v := range w.Messages(t.Context(), "orders", 0, second-1) {
@@ -313,7 +314,7 @@ func TestStrictFollowEndsAtTheCorruptRecord(t *testing.T) {
 		storetest.Flip(t, s.Segments()[0].File, fourth+at, 0)
 		for next, items := range map[int64]iter.Seq2[warmlog.Item, error]{
 			3:      s.FollowFrom(t.Context(), "orders", 0, warmlog.Position{}),
-			fourth: s.FollowLogFrom(t.Context(), warmlog.Position{}),
+			fourth: s.FollowMessages(t.Context(), warmlog.Position{}),
 		} {
 			var last warmlog.Item
 			var err error

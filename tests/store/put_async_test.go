@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -64,14 +65,14 @@ func (p *putPipeline) next(want error, offsets ...int64) []warmlog.Appended {
 // holdReplica gives a store a replica that confirms nothing until release is called.
 func holdReplica(t *testing.T, s *warmlog.Store) (release func()) {
 	confirmed := make(chan struct{})
-	s.Replica().SetReplicas(func() error { return nil }, func(ctx context.Context, _ int64) (int, error) {
+	parts.Of(s).SetReplicas(func() error { return nil }, func(ctx context.Context, _ int64) (int, error) {
 		select {
 		case <-confirmed:
 			return 1, nil
 		case <-ctx.Done():
 			return 0, ctx.Err()
 		}
-	})
+	}, nil)
 	release = sync.OnceFunc(func() { close(confirmed) })
 	t.Cleanup(release)
 	return release
@@ -122,8 +123,8 @@ func TestPutAsyncHasTheOptionsAndOrderOfPut(t *testing.T) {
 			p.next(nil, 2)
 			p.next(warmlog.ErrConflict)
 			p.next(nil)
-			if at := p.next(nil, 3)[0]; s.Replica().Ends().Durable <= at.PhysicalOffset || at.Replicas != replicas {
-				t.Errorf("the flushed message: %+v in %+v", at, s.Replica().Ends())
+			if at := p.next(nil, 3)[0]; parts.Of(s).Ends().Durable <= at.PhysicalOffset || at.Replicas != replicas {
+				t.Errorf("the flushed message: %+v in %+v", at, parts.Of(s).Ends())
 			}
 			must(t, s.Close())
 		}
@@ -289,7 +290,7 @@ func TestSyncGivesBufferedPutsTheDurabilityOfTheStore(t *testing.T) {
 		defer holdCallbacks(t, s, func() {})() // so that only Sync writes the buffer
 		s.PutAsync(t.Context(), warmlog.PutOptions{}, nil, anOrder())
 		must(t, s.Sync(t.Context()))
-		if e := s.Replica().Ends(); e.Visible == 0 || (e.Durable == e.Visible) != (d == warmlog.Flushed) {
+		if e := parts.Of(s).Ends(); e.Visible == 0 || (e.Durable == e.Visible) != (d == warmlog.Flushed) {
 			t.Errorf("after Sync: %+v", e)
 		}
 	})

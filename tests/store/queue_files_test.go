@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
@@ -24,7 +25,7 @@ func TestHeadOfALateQueueIsFilledAfterAKill(t *testing.T) {
 	storetest.Append(t, leader, "orders", 0, 0, 300)
 	for _, segment := range []int64{1, 3} { // in its first file, or in a later one
 		part := make([]byte, replicaSegment)
-		n, err := leader.Replica().ReadRaw(segment*replicaSegment, part)
+		n, err := parts.Of(leader).ReadRaw(segment*replicaSegment, part)
 		must(t, err)
 		for name, size := range map[string]int64{"no size": 0, "zeros": 2000} {
 			for _, d := range []warmlog.Durability{warmlog.Written, warmlog.Flushed} {
@@ -33,8 +34,8 @@ func TestHeadOfALateQueueIsFilledAfterAKill(t *testing.T) {
 						t.Parallel()
 						dir, o := t.TempDir(), replicaOptions(d, getmessage.Slave)
 						s := storetest.Create(t, dir, o)
-						must(t, s.Replica().AppendRaw(ctx, segment*replicaSegment, part[:n]))
-						replicate(t, s, leader, leader.Replica().Ends().Written)
+						must(t, parts.Of(s).AppendRaw(ctx, segment*replicaSegment, part[:n]))
+						replicate(t, s, leader, parts.Of(leader).Ends().Written)
 						low, high, err := s.QueueBounds(ctx, "orders", 0)
 						must(t, err)
 						killed := storetest.CopyRunning(t, dir)

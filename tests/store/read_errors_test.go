@@ -12,7 +12,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
-	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -44,7 +44,7 @@ func lookups(s *warmlog.Store, at warmlog.Appended, before warmlog.Position) map
 		},
 		"RecordAt": func() error { return want(at.PhysicalOffset)(s.RecordAt(at.PhysicalOffset)) },
 		"ReadRaw": func() error {
-			n, err := s.Replica().ReadRaw(at.PhysicalOffset, make([]byte, 8))
+			n, err := parts.Of(s).ReadRaw(at.PhysicalOffset, make([]byte, 8))
 			return want(8)(int64(n), err)
 		},
 		"FindByKey": func() error {
@@ -54,20 +54,21 @@ func lookups(s *warmlog.Store, at warmlog.Appended, before warmlog.Position) map
 			}
 			return want(1)(int64(len(found.Offsets)), nil)
 		},
-		"Resume": func() error {
-			req := getmessage.Request{Topic: "orders"}
-			err := s.Resume(ctx, &req, before)
+		"FollowFrom": func() error {
+			next, stop := iter.Pull2(s.FollowFrom(ctx, "orders", 0, before))
+			defer stop()
+			item, err, _ := next()
 			if errors.Is(err, warmlog.ErrBeyond) || errors.Is(err, warmlog.ErrGone) {
 				return fmt.Errorf("%w: %w", errWrongAnswer, err)
 			}
-			return want(before.Offset())(req.Offset, err)
+			return want(at.QueueOffset+1)(item.Next, err)
 		},
 	}
 }
 
 var errWrongAnswer = errors.New("wrong answer")
 
-// appendKeyed appends the message that lookups look for, after n others. It returns the position after that message.
+// appendKeyed appends the message that lookups look for, after n others. It returns the position before that message.
 func appendKeyed(t *testing.T, s *warmlog.Store, n int) (warmlog.Appended, warmlog.Position) {
 	t.Helper()
 	end, _ := s.QueueEnd(t.Context(), "orders", 0)
@@ -75,7 +76,12 @@ func appendKeyed(t *testing.T, s *warmlog.Store, n int) (warmlog.Appended, warml
 	m.Keys = "key"
 	at, err := s.Append(t.Context(), m)
 	must(t, err)
-	v, _, err := s.Record(at.PhysicalOffset, nil)
+	if at.QueueOffset == 0 {
+		return at, warmlog.Position{}
+	}
+	previous, _, err := s.Locate(t.Context(), "orders", 0, at.QueueOffset-1)
+	must(t, err)
+	v, _, err := s.Record(previous, nil)
 	must(t, err)
 	return at, warmlog.Position{}.After(&v)
 }

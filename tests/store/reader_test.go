@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 )
@@ -29,9 +30,9 @@ func TestAReaderFollowsItsWriter(t *testing.T) {
 		}
 		return n
 	}
-	end := func() int64 { return s.Replica().Ends().Written }
+	end := func() int64 { return parts.Of(s).Ends().Written }
 	for name, ask := range map[string]func(*warmlog.Store) (got, want int64){
-		"Ends":  func(r *warmlog.Store) (int64, int64) { return r.Replica().Ends().Written, end() },
+		"Ends":  func(r *warmlog.Store) (int64, int64) { return parts.Of(r).Ends().Written, end() },
 		"Stats": func(r *warmlog.Store) (int64, int64) { return r.Stats().Dispatched, end() },
 		"Records": func(r *warmlog.Store) (int64, int64) {
 			return count(r.Records(ctx, 0)), next + int64(len(s.Queues())) - 1 // the queue of the case Queues has one message
@@ -96,7 +97,7 @@ func TestAReaderFollowsALogWhoseFilesWereReplaced(t *testing.T) {
 		leader := storetest.Create(t, t.TempDir(), master)
 		next := storetest.Append(t, leader, "orders", 0, 0, n)
 		s := storetest.Create(t, t.TempDir(), slave)
-		replicate(t, s, leader, leader.Replica().Ends().Written)
+		replicate(t, s, leader, parts.Of(leader).Ends().Written)
 		must(t, s.Checkpoint(ctx))
 		r := storetest.Open(t, s.Dir(), warmlog.Options{})
 		storetest.Whole(t, r, "orders", 0, next)
@@ -105,13 +106,13 @@ func TestAReaderFollowsALogWhoseFilesWereReplaced(t *testing.T) {
 		next /= 2
 		for v, err := range leader.Messages(ctx, "orders", 0, next) {
 			must(t, err)
-			must(t, s.Replica().Truncate(ctx, v.PhysicalOffset()))
+			must(t, parts.Of(s).Truncate(ctx, v.PhysicalOffset()))
 			break
 		}
 		must(t, s.SetRole(ctx, getmessage.Master))
 		next = storetest.Append(t, s, "orders", 0, next, 3)
 		storetest.AwaitEnds(t, r, "the end of the writer", func(e commitlog.Ends) bool {
-			return e.Written == s.Replica().Ends().Written
+			return e.Written == parts.Of(s).Ends().Written
 		})
 		storetest.Whole(t, r, "orders", 0, next)
 
@@ -124,7 +125,7 @@ func TestAReaderFollowsALogWhoseFilesWereReplaced(t *testing.T) {
 		s = storetest.Create(t, dir, master)
 		next = storetest.Append(t, s, "orders", 0, next, 5)
 		storetest.AwaitEnds(t, r, "the end of the writer", func(e commitlog.Ends) bool {
-			return e.Written == s.Replica().Ends().Written
+			return e.Written == parts.Of(s).Ends().Written
 		})
 		storetest.Whole(t, r, "orders", 0, next)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -34,7 +35,7 @@ func TestReadOnlyLookupsFindEveryAppendedMessage(t *testing.T) {
 		}
 	}
 	at, _ := appendKeyed(t, w, 450)
-	if off, err := r.Replica().QueueOffset(t.Context(), "orders", 0, at.PhysicalOffset); off != at.QueueOffset {
+	if off, err := parts.Of(r).QueueOffset(t.Context(), "orders", 0, at.PhysicalOffset); off != at.QueueOffset {
 		t.Errorf("QueueOffset is %d instead of %d: %v", off, at.QueueOffset, err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
@@ -22,17 +23,17 @@ func TestReadOnlyStoreKeepsToHighWatermark(t *testing.T) {
 	s := storetest.Create(t, t.TempDir(), warmlog.Options{SegmentSize: 4096})
 	withKeys(t, s, 0, 2)
 	follower := storetest.Open(t, s.Dir(), warmlog.Options{})
-	must(t, s.Replica().SetVisibleLimit(s.Stats().Written))
+	must(t, parts.Of(s).SetVisibleLimit(s.Stats().Written))
 	ends := withKeys(t, s, 2, 12)
 	storetest.Whole(t, follower, "orders", 0, 2)
 	shows(s.Dir(), 2)
 
-	must(t, s.Replica().SetVisibleLimit(ends[1]-1))
+	must(t, parts.Of(s).SetVisibleLimit(ends[1]-1))
 	storetest.Whole(t, follower, "orders", 0, 3)
 	shows(storetest.CopyRunning(t, s.Dir()), 3) // killed
 	must(t, s.Close())
 	shows(s.Dir(), 3)
-	must(t, follower.Replica().IgnoreWatermark(t.Context()))
+	must(t, parts.Of(follower).IgnoreWatermark(t.Context()))
 	storetest.Whole(t, follower, "orders", 0, 14)
 
 	// A RocketMQ broker knows no limit. It has taken the store over once the checkpoint is its own.
@@ -50,9 +51,9 @@ func TestReadOnlyStoreWaitsForSyncOfFlushedWriter(t *testing.T) {
 	o := batchOptions(getmessage.Slave)
 	o.Durability = warmlog.Flushed
 	s := l.slave(t, o, l.end)
-	must(t, s.Replica().Truncate(t.Context(), 0)) // lowers the durable offset
+	must(t, parts.Of(s).Truncate(t.Context(), 0)) // lowers the durable offset
 	first := l.cuts[0] / beforeBatch
-	must(t, s.Replica().AppendRaw(t.Context(), 0, l.bytes(t, 0, first)))
+	must(t, parts.Of(s).AppendRaw(t.Context(), 0, l.bytes(t, 0, first)))
 	follower := storetest.Open(t, s.Dir(), warmlog.Options{})
 
 	second := l.bytes(t, first, l.cuts[0])
@@ -69,6 +70,6 @@ func TestReadOnlyStoreWaitsForSyncOfFlushedWriter(t *testing.T) {
 	// After a kill, the next writer keeps the record.
 	storetest.Whole(t, storetest.Open(t, killed, warmlog.Options{}), "orders", 0, 2)
 
-	must(t, s.Replica().AppendRaw(t.Context(), first, second))
+	must(t, parts.Of(s).AppendRaw(t.Context(), first, second))
 	storetest.Whole(t, follower, "orders", 0, 2)
 }

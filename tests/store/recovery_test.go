@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
@@ -58,7 +59,7 @@ func recoveryRewritesAfterFailedSync(t *testing.T) {
 		o := warmlog.Options{SegmentSize: segment, QueueFileSize: 2000}
 		s := storetest.Create(t, dir, o)
 		n := int64(0)
-		for s.Replica().Ends().Written < segments*segment {
+		for parts.Of(s).Ends().Written < segments*segment {
 			n = storetest.Append(t, s, "orders", 0, n, 10)
 		}
 		must(t, s.Dispatch(context.Background()))

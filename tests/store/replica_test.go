@@ -17,6 +17,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 )
@@ -36,11 +37,11 @@ func replicate(t testing.TB, to, from *warmlog.Store, until int64) {
 		storetest.AwaitEnds(t, from, "more of the log", func(e commitlog.Ends) bool {
 			return e.Written > off+int64(len(buf))
 		})
-		n, err := from.Replica().ReadRaw(off+int64(len(buf)), buf[len(buf):min(cap(buf), len(buf)+1000, int(until-off))])
+		n, err := parts.Of(from).ReadRaw(off+int64(len(buf)), buf[len(buf):min(cap(buf), len(buf)+1000, int(until-off))])
 		must(t, err)
 		buf = buf[:len(buf)+n]
 		whole := commitlog.CompleteRaw(off, buf, replicaSegment)
-		must(t, to.Replica().AppendRaw(context.Background(), off, buf[:whole]))
+		must(t, parts.Of(to).AppendRaw(context.Background(), off, buf[:whole]))
 		off += int64(whole)
 		buf = append(buf[:0], buf[whole:]...)
 	}
@@ -130,7 +131,7 @@ func TestReplicaFollows(t *testing.T) {
 			raw := message.AppendRecord(nil, v, v.BornHost, false)
 			ahead := time.Now().Add(30 * time.Second).UnixMilli() // the clocks of two machines differ
 			message.Stamp(raw, each+1, end, ahead, false)
-			must(t, slave.Replica().AppendRaw(ctx, end, raw))
+			must(t, parts.Of(slave).AppendRaw(ctx, end, raw))
 			must(t, slave.SetRole(ctx, getmessage.Master))
 			r, err := slave.Append(ctx, storetest.Message("orders", 1, each+2, 10))
 			must(t, err)
@@ -162,12 +163,12 @@ func TestReplicaBeginsLater(t *testing.T) {
 	_, end := master.Bounds()
 	slave := storetest.Create(t, dirs[1], replicaOptions(warmlog.Written, getmessage.Slave))
 	buf := make([]byte, replicaSegment)
-	n, err := master.Replica().ReadRaw(2*replicaSegment, buf)
+	n, err := parts.Of(master).ReadRaw(2*replicaSegment, buf)
 	must(t, err)
-	if err := slave.Replica().AppendRaw(ctx, 2*replicaSegment+64, buf[:n]); !errors.Is(err, warmlog.ErrCorrupt) {
+	if err := parts.Of(slave).AppendRaw(ctx, 2*replicaSegment+64, buf[:n]); !errors.Is(err, warmlog.ErrCorrupt) {
 		t.Error("it began within a segment:", err)
 	}
-	must(t, slave.Replica().AppendRaw(ctx, 2*replicaSegment, buf[:n]))
+	must(t, parts.Of(slave).AppendRaw(ctx, 2*replicaSegment, buf[:n]))
 	replicate(t, slave, master, end)
 	must(t, slave.Dispatch(ctx))
 	low, high, err := slave.QueueBounds(ctx, "orders", 0)
@@ -210,7 +211,7 @@ func TestReplicaRefuses(t *testing.T) {
 	}
 	all := make([]byte, 2*replicaSegment)
 	for n := 0; n < len(all); {
-		read, err := master.Replica().ReadRaw(int64(n), all[n:])
+		read, err := parts.Of(master).ReadRaw(int64(n), all[n:])
 		must(t, err)
 		n += read
 	}
@@ -228,8 +229,8 @@ func TestReplicaRefuses(t *testing.T) {
 		bytes []byte
 		want  error
 	}{
-		"a gap":                        {ends[5], all[ends[5]:ends[8]], warmlog.ErrDiscontinuous},
-		"an overlap":                   {ends[3], all[ends[3]:ends[8]], warmlog.ErrDiscontinuous},
+		"a gap":                        {ends[5], all[ends[5]:ends[8]], commitlog.ErrDiscontinuous},
+		"an overlap":                   {ends[3], all[ends[3]:ends[8]], commitlog.ErrDiscontinuous},
 		"another place":                {from, all[ends[5]:ends[8]], message.ErrMisplaced},
 		"the last record is short":     {from, all[from : ends[8]-1], message.ErrTruncated},
 		"seven bytes":                  {from, all[from : from+7], message.ErrTruncated},
@@ -239,19 +240,19 @@ func TestReplicaRefuses(t *testing.T) {
 		"no size":                      {from, with(func(b []byte) { copy(b[record:], []byte{0, 0, 0, 0}) }), message.ErrSize},
 		"a blank in the middle":        {from, with(func(b []byte) { message.PutBlank(b[record:], 100) }), commitlog.ErrBlank},
 		"a blank that is cut":          {from, all[from : blank+8], message.ErrTruncated},
-		"a negative offset":            {-1, all[:ends[0]], warmlog.ErrDiscontinuous},
-		"the last offset":              {math.MaxInt64, all[:ends[0]], warmlog.ErrDiscontinuous},
+		"a negative offset":            {-1, all[:ends[0]], commitlog.ErrDiscontinuous},
+		"the last offset":              {math.MaxInt64, all[:ends[0]], commitlog.ErrDiscontinuous},
 		"zeros":                        {from, make([]byte, 500), message.ErrMagic},
 		"nothing":                      {from, nil, none},
-		"nothing at another place":     {ends[8], nil, warmlog.ErrDiscontinuous},
+		"nothing at another place":     {ends[8], nil, commitlog.ErrDiscontinuous},
 		"a record that leaves no room": {from, with(func(b []byte) { copy(b, []byte{0, 0, 0x40, 0}) }), message.ErrSize},
 	}
 	for _, d := range []warmlog.Durability{warmlog.Written, warmlog.Flushed} {
 		dir := t.TempDir()
 		slave := storetest.Create(t, dir, replicaOptions(d, getmessage.Slave))
-		must(t, slave.Replica().AppendRaw(ctx, 0, all[:from]))
+		must(t, parts.Of(slave).AppendRaw(ctx, 0, all[:from]))
 		for name, row := range rows {
-			if err := slave.Replica().AppendRaw(ctx, row.off, row.bytes); !errors.Is(err, row.want) {
+			if err := parts.Of(slave).AppendRaw(ctx, row.off, row.bytes); !errors.Is(err, row.want) {
 				t.Errorf("%s: %v, want %v", name, err, row.want)
 			}
 			if st := slave.Stats(); st.Written != from || st.Visible != from {
@@ -261,12 +262,12 @@ func TestReplicaRefuses(t *testing.T) {
 		if tail := storetest.ReadAt(t, filepath.Join(dir, "commitlog", fmt.Sprintf("%020d", 0)), from, 4096); len(bytes.Trim(tail, "\x00")) > 0 {
 			t.Error("something of it was written")
 		}
-		must(t, slave.Replica().AppendRaw(ctx, from, all[from:]))
+		must(t, parts.Of(slave).AppendRaw(ctx, from, all[from:]))
 		sameLogs(t, masterDir, dir, 0, int64(len(all)))
 		must(t, slave.Close())
 		for name, err := range map[string]error{
-			"closed":   slave.Replica().AppendRaw(ctx, int64(len(all)), nil),
-			"a master": master.Replica().AppendRaw(ctx, 0, all[:from]),
+			"closed":   parts.Of(slave).AppendRaw(ctx, int64(len(all)), nil),
+			"a master": parts.Of(master).AppendRaw(ctx, 0, all[:from]),
 		} {
 			if !errors.Is(err, warmlog.ErrClosed) && !errors.Is(err, warmlog.ErrRole) {
 				t.Error(name, err)
@@ -300,11 +301,11 @@ func TestReplicaDeletes(t *testing.T) {
 	appendTo(1, 0, 5)
 	replicate(t, slave, master, end/2)
 	must(t, slave.Checkpoint(ctx))
-	must(t, slave.Replica().ApplyDeletions(master.Deletions())) // they may arrive before the messages
+	must(t, parts.Of(slave).ApplyDeletions(master.Deletions())) // they may arrive before the messages
 	replicate(t, slave, master, end)
-	must(t, slave.Replica().ApplyDeletions(master.Deletions()))
+	must(t, parts.Of(slave).ApplyDeletions(master.Deletions()))
 	late := []warmlog.Deletion{{Topic: "orders", QueueID: 2, Position: end / 2}}
-	if err := slave.Replica().ApplyDeletions(late); !errors.Is(err, warmlog.ErrDiscontinuous) {
+	if err := parts.Of(slave).ApplyDeletions(late); !errors.Is(err, commitlog.ErrDiscontinuous) {
 		t.Error("deleted below the end:", err)
 	}
 	_, end = master.Bounds()
@@ -317,7 +318,7 @@ func TestReplicaDeletes(t *testing.T) {
 	if err := slave.DeleteTopic(ctx, "orders"); !errors.Is(err, warmlog.ErrRole) {
 		t.Error("a slave deletes:", err)
 	}
-	if err := master.Replica().ApplyDeletions(nil); !errors.Is(err, warmlog.ErrRole) {
+	if err := parts.Of(master).ApplyDeletions(nil); !errors.Is(err, warmlog.ErrRole) {
 		t.Error("a master is told to delete:", err)
 	}
 	must(t, slave.Close())
@@ -339,12 +340,12 @@ func TestReaderIgnoresFilesOfADeletedQueue(t *testing.T) {
 	o.Retention = warmlog.Retention{MaxBytes: replicaSegment}
 	o = storetest.ManualRetention(o)
 	s := storetest.Create(t, dir, o)
-	must(t, s.Replica().AppendRaw(ctx, 0, h.raw))
+	must(t, parts.Of(s).AppendRaw(ctx, 0, h.raw))
 	must(t, s.Dispatch(ctx))
 	_, err := s.Retain(ctx)
 	must(t, err)
 	must(t, s.Checkpoint(ctx))
-	must(t, s.Replica().ApplyDeletions([]warmlog.Deletion{{Topic: "orders", QueueID: 1, Position: end}}))
+	must(t, parts.Of(s).ApplyDeletions([]warmlog.Deletion{{Topic: "orders", QueueID: 1, Position: end}}))
 	must(t, s.Dispatch(ctx))
 	reader := storetest.Open(t, dir, warmlog.Options{})
 	if low, _ := reader.Bounds(); low == 0 {
@@ -376,15 +377,15 @@ func TestQueueOffsetAtPhysicalOffset(t *testing.T) {
 		next[queue]++
 	}
 	must(t, s.Dispatch(ctx))
-	end := s.Replica().Ends().Written
+	end := parts.Of(s).Ends().Written
 	for _, one := range append(places, place{end, next}) {
 		for queue, want := range one.offsets {
-			if got, err := s.Replica().QueueOffset(ctx, "orders", int32(queue), one.physical); err != nil || got != want {
+			if got, err := parts.Of(s).QueueOffset(ctx, "orders", int32(queue), one.physical); err != nil || got != want {
 				t.Errorf("queue %d has offset %d at %d, not %d (%v)", queue, got, one.physical, want, err)
 			}
 		}
 	}
-	if _, err := s.Replica().QueueOffset(ctx, "orders", 0, end+1); !errors.Is(err, warmlog.ErrBeyond) {
+	if _, err := parts.Of(s).QueueOffset(ctx, "orders", 0, end+1); !errors.Is(err, warmlog.ErrBeyond) {
 		t.Errorf("beyond the end: %v", err)
 	}
 }
@@ -405,20 +406,20 @@ func TestStartOver(t *testing.T) {
 		must(t, slave.Dispatch(ctx))
 		var held getmessage.Batch
 		must(t, slave.Get(ctx, &getmessage.Request{Topic: "orders", Offset: 5}, &held))
-		must(t, slave.Replica().StartOver(ctx))
+		must(t, parts.Of(slave).StartOver(ctx))
 		must(t, storetest.Check(&held.Records()[0], "orders", 0, 5))
 		held.Release()
-		if e := slave.Replica().Ends(); e.Written != 0 || e.Min != 0 || e.Visible != 0 || len(slave.Queues()) != 0 {
+		if e := parts.Of(slave).Ends(); e.Written != 0 || e.Min != 0 || e.Visible != 0 || len(slave.Queues()) != 0 {
 			t.Errorf("%+v, queues %v", e, slave.Queues())
 		}
 		if files, _ := os.ReadDir(filepath.Join(dirs[1], "commitlog")); len(files) != 0 {
 			t.Error("files are left:", files)
 		}
-		must(t, slave.Replica().StartOver(ctx))
+		must(t, parts.Of(slave).StartOver(ctx))
 
 		from := end - end%replicaSegment - replicaSegment
 		raw := storetest.ReadAt(t, filepath.Join(dirs[0], "commitlog", fmt.Sprintf("%020d", from)), 0, replicaSegment)
-		must(t, slave.Replica().AppendRaw(ctx, from, raw))
+		must(t, parts.Of(slave).AppendRaw(ctx, from, raw))
 		replicate(t, slave, master, end)
 		must(t, slave.Dispatch(ctx))
 		for range 2 {
@@ -435,7 +436,7 @@ func TestStartOver(t *testing.T) {
 			slave = storetest.Create(t, dirs[1], replicaOptions(d, getmessage.Slave))
 		}
 		must(t, slave.SetRole(ctx, getmessage.Master))
-		if err := slave.Replica().StartOver(ctx); !errors.Is(err, warmlog.ErrRole) {
+		if err := parts.Of(slave).StartOver(ctx); !errors.Is(err, warmlog.ErrRole) {
 			t.Error("a master starts over:", err)
 		}
 		must(t, slave.Close())

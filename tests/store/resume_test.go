@@ -20,7 +20,7 @@ import (
 // resumer reads orders/0 from a position that has been through JSON.
 type resumer func(s *warmlog.Store, from warmlog.Position) followed
 
-// eachResumer runs a test with FollowFrom and FollowLogFrom. Time is simulated.
+// eachResumer runs a test with FollowFrom and FollowMessages. Time is simulated.
 func eachResumer(t *testing.T, test func(t *testing.T, resume resumer, isLog bool)) {
 	storetest.Each(t, map[string]bool{"queue": false, "log": true}, func(t *testing.T, isLog bool) {
 		synctest.Test(t, func(t *testing.T) {
@@ -35,7 +35,7 @@ func eachResumer(t *testing.T, test func(t *testing.T, resume resumer, isLog boo
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				items := s.FollowFrom(ctx, "orders", 0, loaded)
 				if isLog {
-					items = s.FollowLogFrom(ctx, loaded)
+					items = s.FollowMessages(ctx, loaded)
 				}
 				next, stop := iter.Pull2(items)
 				t.Cleanup(cancel)
@@ -77,9 +77,8 @@ func TestSavedPositionAfterADeletion(t *testing.T) {
 				for _, v := range b.Records() {
 					saved = saved.After(&v)
 				}
-				must(t, s.Resume(t.Context(), &req, saved))
-				if req.Offset != 10 || saved.Offset() != 10 {
-					t.Fatalf("%v resumes at %d, want 10", saved, req.Offset)
+				if saved.Offset() != 10 {
+					t.Fatalf("%v is at %d, want 10", saved, saved.Offset())
 				}
 				deleteOrders(t, s)
 				if expires {
@@ -94,10 +93,6 @@ func TestSavedPositionAfterADeletion(t *testing.T) {
 					f.item(warmlog.ErrBeyond)
 					f.messages(0, end)
 					stop()
-					err := r.Resume(t.Context(), &req, saved)
-					if !errors.Is(err, warmlog.ErrBeyond) || req.Offset != 0 {
-						t.Errorf("resumes at %d: %v", req.Offset, err)
-					}
 				}
 			})
 		})
@@ -176,10 +171,11 @@ func TestPositionOfAnotherQueueSkipsNothing(t *testing.T) {
 	storetest.Append(t, s, "orders", 1, 0, 2)
 	for item, err := range s.FollowFrom(t.Context(), "orders", 1, warmlog.PositionAt(1)) {
 		must(t, err)
-		req := getmessage.Request{Topic: "orders"}
-		if err := s.Resume(t.Context(), &req, item.Position); !errors.Is(err, warmlog.ErrBeyond) || req.Offset != 0 {
-			t.Errorf("resumes at %d: %v", req.Offset, err)
-		}
+		next, stop := iter.Pull2(s.FollowFrom(t.Context(), "orders", 0, item.Position))
+		f := followed{t, next}
+		f.item(warmlog.ErrBeyond)
+		f.messages(0, 2)
+		stop()
 		break
 	}
 }

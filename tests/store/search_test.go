@@ -15,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -257,7 +258,7 @@ func TestTimeSearchAfterClockWasSetBack(t *testing.T) {
 			searches(t, leader, "leader")
 			dir := t.TempDir()
 			follower := storetest.Create(t, dir, replicaOptions(warmlog.Written, getmessage.Slave))
-			replicate(t, follower, leader, leader.Replica().Ends().Written)
+			replicate(t, follower, leader, parts.Of(leader).Ends().Written)
 			must(t, follower.Dispatch(context.Background()))
 			searches(t, follower, "follower")
 

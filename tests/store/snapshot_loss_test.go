@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
@@ -240,16 +241,16 @@ func TestSnapshotFollowsASlaveThatStartsOver(t *testing.T) {
 	storetest.Append(t, master, "orders", 0, 0, 3*savedMessages)
 	expireAllBut(t, master, 2)
 	slave := storetest.Create(t, b.dir, warmlog.Options{Role: getmessage.Slave})
-	must(t, slave.Replica().StartOver(ctx))
+	must(t, parts.Of(slave).StartOver(ctx))
 	if err := slave.Snapshot(ctx, b.to); err == nil || strings.Contains(err.Error(), "restore") {
 		t.Errorf("without a log: error %v", err)
 	}
 
 	begin, _ := master.Bounds()
 	segment := make([]byte, master.SegmentSize())
-	_, err := master.Replica().ReadRaw(begin, segment)
+	_, err := parts.Of(master).ReadRaw(begin, segment)
 	must(t, err)
-	must(t, slave.Replica().SetVisibleLimit(begin+master.SegmentSize()))
-	must(t, slave.Replica().AppendRaw(ctx, begin, segment))
+	must(t, parts.Of(slave).SetVisibleLimit(begin+master.SegmentSize()))
+	must(t, parts.Of(slave).AppendRaw(ctx, begin, segment))
 	must(t, slave.Snapshot(ctx, b.to))
 }

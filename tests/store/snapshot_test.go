@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/offline"
@@ -103,7 +104,7 @@ func TestSharedSegmentsNeverChange(t *testing.T) {
 			s = storetest.Create(t, dir, warmlog.Options{})
 		} else {
 			must(t, s.SetRole(t.Context(), getmessage.Slave))
-			must(t, s.Replica().Truncate(t.Context(), cut))
+			must(t, parts.Of(s).Truncate(t.Context(), cut))
 			must(t, s.SetRole(t.Context(), getmessage.Master))
 		}
 		storetest.Whole(t, s, "orders", 0, storetest.Append(t, s, "orders", 0, 10, 5))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 )
@@ -176,7 +177,7 @@ func TestMessagesExpireAfterTheirTrimWasTruncated(t *testing.T) {
 	must(t, s.Trim(ctx, "metrics", 0, 3))
 	retain(t, s)
 	must(t, s.SetRole(ctx, getmessage.Slave))
-	must(t, s.Replica().Truncate(ctx, kept))
+	must(t, parts.Of(s).Truncate(ctx, kept))
 	must(t, s.SetRole(ctx, getmessage.Master))
 	shows(t, s, "metrics", 0, 3)
 	for range 61 {

@@ -249,12 +249,12 @@ func TestRepeatedTrimWaitsForTheFirstOne(t *testing.T) {
 	addKeyed(t, s, "orders", 0, 10)
 	_, confirmed := s.Bounds()
 	errAlone := errors.New("no replica")
-	s.Replica().SetReplicas(func() error { return nil }, func(_ context.Context, end int64) (int, error) {
+	parts.Of(s).SetReplicas(func() error { return nil }, func(_ context.Context, end int64) (int, error) {
 		if end > confirmed {
 			return 0, errAlone
 		}
 		return 1, nil
-	})
+	}, nil)
 	for range 2 {
 		if err := s.Trim(ctx, "orders", 0, 5); !errors.Is(err, errAlone) {
 			t.Fatalf("without a replica: %v", err)
@@ -471,7 +471,7 @@ func TestSlaveAppliesTrimsAndForgetsThemWhenItStartsOver(t *testing.T) {
 	if begin := retain(t, slave); begin == 0 || begin != retain(t, master) {
 		t.Errorf("the log of the slave begins at %d", begin)
 	}
-	must(t, slave.Replica().StartOver(ctx))
+	must(t, parts.Of(slave).StartOver(ctx))
 	addKeyed(t, other, "orders", 0, 100)
 	must(t, other.Trim(ctx, "orders", 0, 7))
 	replicate(t, slave, other, other.Stats().Written)
@@ -617,7 +617,7 @@ func TestTrimOutlastsADeletionThatIsTakenBackUnderAReader(t *testing.T) {
 				_, _, _ = s.QueueBounds(ctx, "orders", 0) // the queue is unknown for a moment
 			}
 		})
-		err := s.Replica().Truncate(ctx, kept)
+		err := parts.Of(s).Truncate(ctx, kept)
 		stop()
 		reader.Wait()
 		must(t, err)

@@ -8,6 +8,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
@@ -32,7 +33,7 @@ func TestCompletedTruncationKeepsLaterRecords(t *testing.T) {
 	options := replicaOptions(warmlog.Written, getmessage.Slave)
 	s = storetest.Create(t, string(paths), options)
 	h.check(t, s, cut)
-	must(t, s.Replica().AppendRaw(t.Context(), cut, h.raw[cut:]))
+	must(t, parts.Of(s).AppendRaw(t.Context(), cut, h.raw[cut:]))
 	must(t, s.Close())
 	h.check(t, storetest.Create(t, string(paths), options), whole)
 }

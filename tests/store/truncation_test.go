@@ -16,6 +16,8 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/segments"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
@@ -42,7 +44,7 @@ func newHistory(t testing.TB, n int64, salt int) *history {
 	_, end := s.Bounds()
 	h.raw = make([]byte, end)
 	for at := 0; at < len(h.raw); {
-		n, err := s.Replica().ReadRaw(int64(at), h.raw[at:])
+		n, err := parts.Of(s).ReadRaw(int64(at), h.raw[at:])
 		must(t, err)
 		at += n
 	}
@@ -53,7 +55,7 @@ func newHistory(t testing.TB, n int64, salt int) *history {
 func (h *history) slave(t testing.TB, dir string, d warmlog.Durability, to int64) *warmlog.Store {
 	t.Helper()
 	s := storetest.Create(t, dir, replicaOptions(d, getmessage.Slave))
-	must(t, s.Replica().AppendRaw(context.Background(), 0, h.raw[:to]))
+	must(t, parts.Of(s).AppendRaw(context.Background(), 0, h.raw[:to]))
 	return s
 }
 
@@ -98,7 +100,7 @@ func TestTruncate(t *testing.T) {
 				defer held.Release()
 				must(t, s.Get(ctx, &getmessage.Request{Topic: "orders", QueueID: 1, Offset: 29, MaxMessages: 1}, &held))
 				body := bytes.Clone(held.Records()[0].Body())
-				must(t, s.Replica().Truncate(ctx, cut))
+				must(t, parts.Of(s).Truncate(ctx, cut))
 				if !bytes.Equal(body, held.Records()[0].Body()) {
 					t.Error("a slice that was held has changed")
 				}
@@ -119,9 +121,9 @@ func TestTruncate(t *testing.T) {
 					t.Errorf("%d bytes in quarantine, %d truncated", kept, int64(len(h.raw))-cut)
 				}
 				// It continues with the same records, and then as a master.
-				must(t, s.Replica().AppendRaw(ctx, cut, h.raw[cut:]))
+				must(t, parts.Of(s).AppendRaw(ctx, cut, h.raw[cut:]))
 				h.check(t, s, int64(len(h.raw)))
-				must(t, s.Replica().Truncate(ctx, cut))
+				must(t, parts.Of(s).Truncate(ctx, cut))
 				must(t, s.SetRole(ctx, getmessage.Master))
 				low := int64(0)
 				for _, end := range h.ends {
@@ -158,27 +160,27 @@ func TestTruncateRefuses(t *testing.T) {
 	must(t, s.Dispatch(ctx))
 	for off, want := range map[int64]error{
 		-1:                       warmlog.ErrGone,
-		1:                        warmlog.ErrNoBoundary,
-		h.ends[0] - 1:            warmlog.ErrNoBoundary,
-		h.ends[0] + 1:            warmlog.ErrNoBoundary,
-		replicaSegment - 1:       warmlog.ErrNoBoundary, // within the blank
-		int64(len(h.raw)) - 1:    warmlog.ErrNoBoundary,
+		1:                        segments.ErrNoBoundary,
+		h.ends[0] - 1:            segments.ErrNoBoundary,
+		h.ends[0] + 1:            segments.ErrNoBoundary,
+		replicaSegment - 1:       segments.ErrNoBoundary, // within the blank
+		int64(len(h.raw)) - 1:    segments.ErrNoBoundary,
 		int64(len(h.raw)) + 1:    warmlog.ErrBeyond,
 		int64(len(h.raw)) + 1000: warmlog.ErrBeyond,
 		int64(len(h.raw)):        nil,
 	} {
-		if err := s.Replica().Truncate(ctx, off); !errors.Is(err, want) {
+		if err := parts.Of(s).Truncate(ctx, off); !errors.Is(err, want) {
 			t.Errorf("at %d: %v, want %v", off, err, want)
 		}
 	}
 	must(t, s.SetRole(ctx, getmessage.Master))
-	if err := s.Replica().Truncate(ctx, h.ends[3]); !errors.Is(err, warmlog.ErrRole) {
+	if err := parts.Of(s).Truncate(ctx, h.ends[3]); !errors.Is(err, warmlog.ErrRole) {
 		t.Error("a master is truncated:", err)
 	}
 	must(t, s.SetRole(ctx, getmessage.Slave))
 	h.check(t, s, int64(len(h.raw)))
 	must(t, s.Close())
-	if err := s.Replica().Truncate(ctx, h.ends[3]); !errors.Is(err, warmlog.ErrClosed) {
+	if err := parts.Of(s).Truncate(ctx, h.ends[3]); !errors.Is(err, warmlog.ErrClosed) {
 		t.Error(err)
 	}
 	if _, err := os.Stat(filepath.Join(dir, "warmlog", "quarantine")); !os.IsNotExist(err) {
@@ -234,7 +236,7 @@ func TestTruncateContinuesAfterAKill(t *testing.T) {
 					t.Error(corruption)
 				}
 				s = storetest.Create(t, dir, replicaOptions(d, getmessage.Slave))
-				must(t, s.Replica().AppendRaw(context.Background(), cut, h.raw[cut:]))
+				must(t, parts.Of(s).AppendRaw(context.Background(), cut, h.raw[cut:]))
 				h.check(t, s, whole)
 				must(t, s.Close())
 			}
@@ -248,14 +250,14 @@ func TestTruncateBelowADeletion(t *testing.T) {
 	h := newHistory(t, 60, 7)
 	dir := t.TempDir()
 	s := h.slave(t, dir, warmlog.Written, h.ends[40])
-	must(t, s.Replica().ApplyDeletions([]warmlog.Deletion{{Topic: "orders", QueueID: 1, Position: h.ends[40]}}))
-	must(t, s.Replica().AppendRaw(ctx, h.ends[40], h.raw[h.ends[40]:h.ends[50]]))
+	must(t, parts.Of(s).ApplyDeletions([]warmlog.Deletion{{Topic: "orders", QueueID: 1, Position: h.ends[40]}}))
+	must(t, parts.Of(s).AppendRaw(ctx, h.ends[40], h.raw[h.ends[40]:h.ends[50]]))
 	must(t, s.Dispatch(ctx))
-	must(t, s.Replica().Truncate(ctx, h.ends[20]))
+	must(t, parts.Of(s).Truncate(ctx, h.ends[20]))
 	if list := s.Deletions(); len(list) != 1 || list[0].Position != h.ends[20] {
 		t.Errorf("deletions %+v", list)
 	}
-	must(t, s.Replica().AppendRaw(ctx, h.ends[20], h.raw[h.ends[20]:]))
+	must(t, parts.Of(s).AppendRaw(ctx, h.ends[20], h.raw[h.ends[20]:]))
 	must(t, s.Dispatch(ctx))
 	low, high, err := s.QueueBounds(ctx, "orders", 1)
 	must(t, err)
@@ -282,7 +284,7 @@ func truncateAfterAFailedCheckpoint(t *testing.T) {
 	o.QueueFileSize = 20 * 10
 	dir := t.TempDir()
 	s := storetest.Create(t, dir, o)
-	must(t, s.Replica().AppendRaw(ctx, 0, h.raw))
+	must(t, parts.Of(s).AppendRaw(ctx, 0, h.raw))
 	must(t, s.Dispatch(ctx))
 	queue := filepath.Join(dir, "consumequeue", "orders", "0")
 	obstacle := filepath.Join(queue, layout.FileName(20*10))
@@ -291,7 +293,7 @@ func truncateAfterAFailedCheckpoint(t *testing.T) {
 		t.Fatal("the second file of the queue was written")
 	}
 	must(t, os.Remove(obstacle))
-	must(t, s.Replica().Truncate(ctx, h.ends[14])) // five messages of each queue remain
+	must(t, parts.Of(s).Truncate(ctx, h.ends[14])) // five messages of each queue remain
 	must(t, s.Checkpoint(ctx))
 	if left := storetest.ReadAt(t, filepath.Join(queue, layout.FileName(0)), 5*20, 5*20); len(bytes.Trim(left, "\x00")) > 0 {
 		t.Errorf("entries after the end: %x", left)
@@ -342,17 +344,17 @@ func TestTruncateUnderReaders(t *testing.T) {
 							return more, more >= 20 || t.Failed()
 						})
 					}
-					must(t, s.Replica().Truncate(ctx, cut))
+					must(t, parts.Of(s).Truncate(ctx, cut))
 					for id := range int32(3) {
 						if _, end, err := s.QueueBounds(ctx, "orders", id); err != nil || end != 50 {
 							t.Fatalf("round %d: after the truncation queue %d ends at %d, %v", round, id, end, err)
 						}
 					}
-					must(t, s.Replica().AppendRaw(ctx, cut, next.raw[cut:]))
+					must(t, parts.Of(s).AppendRaw(ctx, cut, next.raw[cut:]))
 				}
 				done.Store(true)
 				readers.Wait()
-				must(t, s.Replica().Truncate(ctx, cut))
+				must(t, parts.Of(s).Truncate(ctx, cut))
 				s, dir = again(t, s, dir, replicaOptions(d, getmessage.Slave), saved)
 				must(t, s.SetRole(ctx, getmessage.Master))
 				for id := range int32(3) {

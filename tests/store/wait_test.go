@@ -18,6 +18,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
@@ -180,13 +181,13 @@ func TestWaitersOfAStore(t *testing.T) {
 		{"visible limit", func(t *testing.T, s *warmlog.Store, w *waiting) {
 			w.at("orders", 3, "")
 			_, end := s.Bounds()
-			must(t, s.Replica().SetVisibleLimit(end))
+			must(t, parts.Of(s).SetVisibleLimit(end))
 			_, err := s.Append(ctx, storetest.Message("orders", 0, 3, 100))
 			must(t, err)
 			w.want()
-			must(t, s.Replica().SetVisibleLimit(0))
+			must(t, parts.Of(s).SetVisibleLimit(0))
 			w.want()
-			must(t, s.Replica().SetVisibleLimit(math.MaxInt64))
+			must(t, parts.Of(s).SetVisibleLimit(math.MaxInt64))
 			w.want("orders at 3: arrived 3")
 		}},
 		{"role", func(t *testing.T, s *warmlog.Store, w *waiting) {
@@ -204,7 +205,7 @@ func TestWaitersOfAStore(t *testing.T) {
 			w.at("orders", 3, "other")
 			w.at("orders", 3, "")
 			w.want()
-			must(t, s.Replica().Truncate(ctx, 0))
+			must(t, parts.Of(s).Truncate(ctx, 0))
 			w.want("orders at 3: changed 3", "orders at 3: changed 3")
 			w.at("orders", 3, "")
 			w.want()
@@ -280,7 +281,7 @@ func TestWaitersOfASlave(t *testing.T) {
 		}
 		w.at("orders", 5, "")
 		must(t, master.DeleteTopic(context.Background(), "orders"))
-		replicate(t, slave, master, master.Replica().Ends().Written)
+		replicate(t, slave, master, parts.Of(master).Ends().Written)
 		w.want("orders at 5: deleted 5")
 		must(t, master.Close())
 		must(t, slave.Close())

@@ -10,10 +10,10 @@ import (
 	"testing"
 
 	"github.com/cespare/xxhash/v2"
-
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
@@ -163,7 +163,7 @@ func TestHighWatermarkOfFormat1Holds(t *testing.T) {
 	f.writeOffset(t, "shown", "warmsee\x01", watermark)
 	for range 2 { // the second time the store has format 2
 		s := open(t, f.dir(), warmlog.Options{Role: getmessage.Slave})
-		if ends := s.Replica().Ends(); ends.Visible != watermark || ends.Written <= watermark {
+		if ends := parts.Of(s).Ends(); ends.Visible != watermark || ends.Written <= watermark {
 			t.Errorf("%+v, want the high watermark %d", ends, watermark)
 		}
 		storetest.Must(t, s.Close())

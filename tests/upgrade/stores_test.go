@@ -16,6 +16,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/fixtures"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -208,7 +209,7 @@ func TestPairsContinueTheirEpochs(t *testing.T) {
 			waitfor.Call(t, "the slave", m.WaitForSlaves)
 			storetest.Append(t, master, "new", 0, 0, 10)
 			_, end := master.Bounds()
-			waitfor.Equal(t, "the slave's log", end, func() int64 { return slave.Replica().Ends().Visible })
+			waitfor.Equal(t, "the slave's log", end, func() int64 { return parts.Of(slave).Ends().Visible })
 			storetest.Whole(t, slave, "new", 0, 10)
 			wantMessages(t, slave, copied.messages)
 			if epoch == 0 || m.Epoch() != epoch || quarantined(t, copied) != 0 {

@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -127,7 +128,7 @@ func (c *Cluster) findMaster(ctx context.Context) (registered string) {
 func (c *Cluster) awaitConfirmed() {
 	ctx, cancel := context.WithTimeout(c.ctx, visibleTimeout)
 	defer cancel()
-	log := c.node.Store().Replica()
+	log := parts.Of(c.node.Store())
 	written := log.Ends().Written
 	_ = log.Await(ctx, func() bool { return log.Ends().Visible >= written }) // the change is made in any case
 	c.settings.CatchUp(c.ctx)

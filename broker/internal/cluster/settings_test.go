@@ -15,10 +15,10 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/metadata"
 	"github.com/warmlog/warmlog/broker/internal/settings"
 	"github.com/warmlog/warmlog/broker/internal/traffic"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/node/lifecycle"
 	"github.com/warmlog/warmlog/internal/node/router"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/statelog"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -57,7 +57,7 @@ func openRecorder(t *testing.T, dir string, id int64, master *recorder, adjust f
 		ExpectsReplicas: true,
 		SubmitDeletion: func(ctx context.Context, d settings.Deletion) (s settings.Submitted, err error) {
 			topic := work.Deletion{Topic: d.Name, Term: d.Term, With: d.Records}
-			s.End, s.Wait, err = private.Of(r.node.Store()).SubmitDeletion(ctx, topic)
+			s.End, s.Wait, err = parts.Of(r.node.Store()).SubmitDeletion(ctx, topic)
 			return s, err
 		},
 	})
@@ -107,9 +107,9 @@ func TestNextMasterCompletesADeletion(t *testing.T) {
 	storetest.Append(t, master.node.Store(), orders.Name, 0, 0, 2)
 	const begins = `{"table":"topics","name":"Orders","epoch":%d,"after":{"stamp":%d},"step":"begins"}`
 	body := fmt.Appendf(nil, begins, master.replication.Epoch(), time.Now().Add(time.Minute).UnixMilli())
-	log := master.node.Store().Replica()
+	log := parts.Of(master.node.Store())
 	record := &message.Message{Topic: warmlog.JournalTopic, QueueID: work.SettingsQueue, Body: body}
-	_, _, err := log.Submit(t.Context(), log.Term(), warmlog.Urgent, record)
+	_, _, err := log.Submit(t.Context(), work.Class{Origin: work.Urgent}, log.Term(), record)
 	storetest.Must(t, err)
 	waitfor.True(t, "the deletion at the slave", func() bool { return slave.settings.IsDeleting(orders) })
 	master.close()
@@ -152,11 +152,11 @@ func TestDeletionFollowsTheSendsThatHaveNotSeenIt(t *testing.T) {
 func TestNewMasterKnowsOfAHiddenDeletion(t *testing.T) {
 	master := startRecorder(t, 0, nil)
 	master.setQueues(t, 3)
-	log := master.node.Store().Replica()
+	log := parts.Of(master.node.Store())
 	storetest.Must(t, log.SetVisibleLimit(log.Ends().Written))
 	body := []byte(`{"table":"topics","name":"Orders","step":"begins"}`)
 	record := &message.Message{Topic: warmlog.JournalTopic, QueueID: work.SettingsQueue, Body: body}
-	_, _, err := log.Submit(t.Context(), log.Term(), warmlog.Urgent, record)
+	_, _, err := log.Submit(t.Context(), work.Class{Origin: work.Urgent}, log.Term(), record)
 	storetest.Must(t, err)
 	master.node.AddStates(func(states *statelog.Log) {
 		if !master.openSettings(states).IsDeleting(orders) || master.settings.IsDeleting(orders) {
@@ -169,11 +169,11 @@ func TestNewMasterKnowsOfAHiddenDeletion(t *testing.T) {
 func TestRepairedRecordReachesTheTable(t *testing.T) {
 	master, dir := startRecorder(t, 0, nil), t.TempDir()
 	slave := openRecorder(t, dir, 1, master, func(*lifecycle.Options) {})
-	record := master.node.Store().Replica().Ends().Written
+	record := parts.Of(master.node.Store()).Ends().Written
 	master.setQueues(t, 3)
 	storetest.Append(t, master.node.Store(), "Bills", 0, 0, 1)
 	storetest.AwaitEnds(t, slave.node.Store(), "the copy", func(e commitlog.Ends) bool {
-		return e.Visible == master.node.Store().Replica().Ends().Written
+		return e.Visible == parts.Of(master.node.Store()).Ends().Written
 	})
 	slave.close()
 	storetest.Must(t, os.RemoveAll(filepath.Join(dir, "config")))

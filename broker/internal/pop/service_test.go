@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/metadata"
 	"github.com/warmlog/warmlog/broker/internal/traffic"
 	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -175,10 +176,10 @@ func TestPopHasNoMessagesIfTheMasterStopsBeforeItsSlaveHasTheLeases(t *testing.T
 	f := start(t, 1)
 	f.expectPop(StartFirst, 0)
 	f.send()
-	r := f.o.Store.Replica()
+	r := parts.Of(f.o.Store)
 	must(t, r.SetVisibleLimit(r.Ends().Written))
 	stopped := errors.New("the master has stopped")
-	r.SetReplicas(func() error { return nil }, func(context.Context, int64) (int, error) { return 0, stopped })
+	r.SetReplicas(func() error { return nil }, func(context.Context, int64) (int, error) { return 0, stopped }, nil)
 	result, err := f.reader(0).Pop(t.Context(), StartFirst, time.Minute, nil)
 	if !errors.Is(err, stopped) || result.Messages > 0 {
 		t.Errorf("%d messages: %v", result.Messages, err)

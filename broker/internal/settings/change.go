@@ -121,7 +121,7 @@ func (l *Log) commit(ctx context.Context, r record, draft func() (entry, error))
 func (l *Log) commitAll(ctx context.Context, records []record, draft func() error, submit submitter) error {
 	l.changing.Lock()
 	defer l.changing.Unlock()
-	term := l.store.Term()
+	term := l.parts.Term()
 	if err := l.awaitEarlier(ctx, records...); err != nil {
 		return protocol.Refuse(remoting.ServiceNotAvailable, "nothing was changed: an earlier change waits: %v", err)
 	}
@@ -212,7 +212,7 @@ func (l *Log) EnsureTopic(ctx context.Context, name string, initial progress.Top
 	if err != nil || r.Before.Value != nil || r.After.Stamp != r.Before.Stamp+1 { // another request has created it
 		return topic, err
 	}
-	if _, err := l.submit(ctx, l.store.Term(), r); err != nil {
+	if _, err := l.submit(ctx, l.parts.Term(), r); err != nil {
 		return topic, protocol.Refuse(remoting.ServiceNotAvailable, "create topic %s: %v", name, err)
 	}
 	return l.o.Tables.EnsureTopicWith(name, initial)

@@ -101,7 +101,7 @@ func (l *Log) undoSteps(key Key, s stepSummary) {
 // completeBegun completes the deletion of an entry, if one has begun. The caller holds changing, and the tables have
 // all changes of this master.
 func (l *Log) completeBegun(ctx context.Context, key Key) error {
-	term := l.store.Term()
+	term := l.parts.Term()
 	l.mu.Lock()
 	hasBegun := l.begun[key]
 	l.mu.Unlock()
@@ -196,5 +196,5 @@ type comparison struct {
 
 func (l *Log) present() comparison {
 	d, _ := l.o.Replication.Document(tombstonesDocument)
-	return comparison{d.Version, l.o.Replication.Epoch(), l.store.Ends().Deletions}
+	return comparison{d.Version, l.o.Replication.Epoch(), l.parts.Ends().Deletions}
 }

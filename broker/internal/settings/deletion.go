@@ -106,7 +106,7 @@ func (l *Log) readsOldestSegment(ctx context.Context, group string) bool {
 			if !exists {
 				continue
 			}
-			exit, err := l.store.QueueOffset(ctx, name, id, oldest+l.store.SegmentSize())
+			exit, err := l.parts.QueueOffset(ctx, name, id, oldest+l.store.SegmentSize())
 			if err == nil && offset < exit {
 				return true
 			}

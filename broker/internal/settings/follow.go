@@ -38,7 +38,7 @@ func (l *Log) Follow(ctx context.Context) {
 // Prepare applies all records if the broker has become a master since they were last read. A request must not see the
 // tables before that. It takes no lock otherwise.
 func (l *Log) Prepare(ctx context.Context) {
-	if l.term.Load() != l.store.Term() && l.isMaster() {
+	if l.term.Load() != l.parts.Term() && l.isMaster() {
 		l.CatchUp(ctx)
 	}
 }
@@ -57,7 +57,7 @@ func (l *Log) CatchUp(ctx context.Context) { _ = l.catchUp(ctx) }
 func (l *Log) catchUp(ctx context.Context) error {
 	l.reading.Lock()
 	defer l.reading.Unlock()
-	term := l.store.Term()
+	term := l.parts.Term()
 	defer l.term.Store(term)
 	if l.isCopying() {
 		l.reader.Rewind() // a promotion replays the log

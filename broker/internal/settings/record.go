@@ -7,7 +7,6 @@ import (
 	"fmt"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
@@ -61,7 +60,7 @@ func (l *Log) submit(ctx context.Context, term int64, records ...record) (Submit
 }
 
 func (l *Log) submitAs(ctx context.Context, class work.Class, term int64, batch []*message.Message) (Submitted, error) {
-	all, waitAs, err := private.Of(l.store.Store).Submit(ctx, class, term, batch...)
+	all, waitAs, err := l.parts.Submit(ctx, class, term, batch...)
 	if err != nil {
 		return Submitted{}, err
 	}

@@ -82,7 +82,7 @@ func (l *Log) comingDeletions() []Key {
 // Readers returns the readers of a queue for retention: see [warmlog.Retention]. At a full slave, those that are about
 // to be deleted have read everything. known may be nil.
 func (l *Log) Readers(topic string, known iter.Seq2[string, int64]) iter.Seq2[string, int64] {
-	if l.isMaster() || protocol.IsInternalTopic(topic) || !errors.Is(l.store.Writable(), warmlog.ErrNoSpace) {
+	if l.isMaster() || protocol.IsInternalTopic(topic) || !errors.Is(l.parts.Writable(), warmlog.ErrNoSpace) {
 		return known
 	}
 	groups := map[string]int64{}

@@ -86,7 +86,8 @@ type Options struct {
 // Log is the history of the settings in the log of a broker. Its methods may be called concurrently.
 type Log struct {
 	o      Options
-	store  warmlog.Replica
+	store  *warmlog.Store
+	parts  *parts.Parts
 	users  *metadata.Users[acl.User] // nil: no access control
 	tables map[Table]table
 
@@ -124,7 +125,7 @@ type Log struct {
 // Open returns the log of a broker whose tables are loaded, and applies the records that they lack.
 func Open(ctx context.Context, o Options) *Log {
 	l := &Log{
-		o: o, store: o.Store.Replica(),
+		o: o, store: o.Store, parts: parts.Of(o.Store),
 		tables:  map[Table]table{Topics: topicTable(o.Tables), Groups: groupTable(o.Tables)},
 		origins: map[Key]origin{}, deferred: map[Key]offer{}, hidden: map[Key]int64{}, begun: map[Key]bool{},
 		requested: map[Key]time.Time{},
@@ -147,7 +148,7 @@ func (l *Log) NoteReplica() {
 	if l.hadReplica.Swap(true) {
 		return
 	}
-	if err := parts.Of(l.store).Paths.MarkReplicated(); err != nil {
+	if err := l.parts.Paths.MarkReplicated(); err != nil {
 		l.o.Logger.Warn("after a restart, changes of settings may bypass the log until a slave connects", "error", err)
 	}
 }

@@ -34,7 +34,7 @@ func (l state) Settle(ctx context.Context, skippedEnd int64) {
 		l.hasRecords = true
 		// No file may have a change whose record a power cut removes: it could not be taken back.
 		_, visible := l.store.Bounds()
-		_ = l.store.Flush(ctx, visible) // the store reports a failure
+		_ = l.parts.Flush(ctx, visible) // the store reports a failure
 	}
 	if h.purges {
 		l.applyRestOfDeletions(ctx)

@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/node/journal"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
@@ -112,7 +113,7 @@ func (c *Coordinator) copiedBacklog(ctx context.Context) (count, oldest int64, e
 	if count == 0 {
 		return 0, math.MaxInt64, err
 	}
-	oldest, _ = c.o.Store.Replica().QueueOffset(ctx, protocol.HalfTopic, 0, physical) // 0 if unknown
+	oldest, _ = parts.Of(c.o.Store).QueueOffset(ctx, protocol.HalfTopic, 0, physical) // 0 if unknown
 	return count, oldest, nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/store/health"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
@@ -152,7 +153,7 @@ func TestCopiedTransactionIsExactAfterEveryTruncation(t *testing.T) {
 		}
 		count = len(records)
 		must(t, f.store.SetRole(ctx, getmessage.Slave))
-		must(t, f.store.Replica().Truncate(ctx, records[cut]))
+		must(t, parts.Of(f.store).Truncate(ctx, records[cut]))
 		must(t, f.store.SetRole(ctx, getmessage.Master))
 		must(t, errors.Join(f.end(leased), f.end(fresh), f.end(leased), f.end(fresh)))
 		f.expect("T", "leased", "fresh")

@@ -28,7 +28,7 @@ func (c *Coordinator) resume(ctx context.Context, class work.Class) error {
 	if term == c.term {
 		return nil
 	}
-	c.inherited.Store(c.o.Store.Replica().Ends().Written)
+	c.inherited.Store(parts.Of(c.o.Store).Ends().Written)
 	err := c.importMarks(ctx, class)
 	if err == nil {
 		c.term = term
@@ -71,7 +71,7 @@ func (c *Coordinator) trustedProgress(ctx context.Context, lastMark *message.Vie
 	}
 	// The progress can be ahead of the log, so it does not count for half messages after the last mark.
 	offset, _ := table.Offset(protocol.HalfTopic, transactionGroup, 0)
-	limit, _ := c.o.Store.Replica().QueueOffset(ctx, protocol.HalfTopic, 0, lastMark.PhysicalOffset()) // 0 if unknown
+	limit, _ := parts.Of(c.o.Store).QueueOffset(ctx, protocol.HalfTopic, 0, lastMark.PhysicalOffset()) // 0 if unknown
 	return min(offset, limit)
 }
 
@@ -112,7 +112,7 @@ func (c *Coordinator) firstMark(ctx context.Context, half int64) int64 {
 	if err != nil {
 		return 0
 	}
-	offset, err := c.o.Store.Replica().QueueOffset(ctx, protocol.MarkTopic, 0, min(physical, end))
+	offset, err := parts.Of(c.o.Store).QueueOffset(ctx, protocol.MarkTopic, 0, min(physical, end))
 	if err != nil {
 		return 0
 	}

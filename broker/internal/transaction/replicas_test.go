@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/internal/protocol"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -12,7 +13,7 @@ import (
 func TestChecksDoNotCountWithoutSlaves(t *testing.T) {
 	f := start(t, Settings{})
 	f.begin("a")
-	f.store.Replica().SetReplicas(func() error { return replication.ErrTooFew }, nil)
+	parts.Of(f.store).SetReplicas(func() error { return replication.ErrTooFew }, nil, nil)
 	f.seconds.Add(60)
 	if _, err := f.checkDue(t.Context()); !errors.Is(err, replication.ErrTooFew) {
 		t.Errorf("the round of checks ends with %v", err)

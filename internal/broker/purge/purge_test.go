@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/readers"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -70,7 +71,7 @@ func TestQueuesWaitTogetherUpToALimit(t *testing.T) {
 	fill(t, s, queues)
 	var waiting atomic.Int64
 	confirmed, results := make(chan struct{}), make(chan *Result, 1)
-	s.Replica().SetReplicas(func() error { return nil }, func(ctx context.Context, _ int64) (int, error) {
+	parts.Of(s).SetReplicas(func() error { return nil }, func(ctx context.Context, _ int64) (int, error) {
 		if n := waiting.Add(1); n > concurrency {
 			t.Errorf("%d trims wait", n)
 		}
@@ -81,7 +82,7 @@ func TestQueuesWaitTogetherUpToALimit(t *testing.T) {
 		case <-ctx.Done():
 			return 0, ctx.Err()
 		}
-	})
+	}, nil)
 	p := mustSelect(t, s, Request{Topic: "orders", AllQueues: true, All: true})
 	go func() { results <- p.Run(t.Context()) }()
 	waitfor.Equal(t, "trims that wait for a slave", concurrency, waiting.Load)
@@ -96,12 +97,12 @@ func TestAFailureEndsTheTrimsAndARepetitionCompletesThem(t *testing.T) {
 	s := storetest.Create(t, t.TempDir(), warmlog.Options{})
 	fill(t, s, queues)
 	var waits atomic.Int64
-	s.Replica().SetReplicas(func() error { return nil }, func(context.Context, int64) (int, error) {
+	parts.Of(s).SetReplicas(func() error { return nil }, func(context.Context, int64) (int, error) {
 		if waits.Add(1) > admitted {
 			return 0, errors.New("the slave has left")
 		}
 		return 1, nil
-	})
+	}, nil)
 	request := Request{Topic: "orders", AllQueues: true, All: true}
 	r := mustSelect(t, s, request).Run(t.Context())
 	if len(r.Queues) != admitted || len(r.Failed) != queues-admitted || !strings.Contains(r.Failure, "has left") {
@@ -119,7 +120,7 @@ func TestAFailureEndsTheTrimsAndARepetitionCompletesThem(t *testing.T) {
 		}
 	}
 	wantEmpty(r.Queues)
-	s.Replica().SetReplicas(nil, nil)
+	parts.Of(s).SetReplicas(nil, nil, nil)
 	if r = mustSelect(t, s, request).Run(t.Context()); len(r.Queues) != queues {
 		t.Errorf("the repetition fails for the queues %v: %s", r.Failed, r.Failure)
 	}

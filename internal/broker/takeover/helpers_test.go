@@ -15,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -153,7 +154,7 @@ func (r *rocketMQ) pass(ms int64) {
 // accept does what a broker does when it opens the store after RocketMQ.
 func (r *rocketMQ) accept(progressSaved int64) {
 	storetest.Must(r.t, r.store.Dispatch(r.t.Context()))
-	mark := layout.Takeover{Stage: layout.Accepted, End: r.store.Replica().Ends().Written, ProgressSaved: progressSaved}
+	mark := layout.Takeover{Stage: layout.Accepted, End: parts.Of(r.store).Ends().Written, ProgressSaved: progressSaved}
 	storetest.Must(r.t, layout.WriteTakeover(r.paths, mark))
 }
 

@@ -249,5 +249,5 @@ func (r *importRun) finish(ctx context.Context) error {
 	if err := r.commit(ctx); err != nil {
 		return err
 	}
-	return r.store.Replica().Flush(ctx, r.store.Replica().Ends().Written)
+	return parts.Of(r.store).Flush(ctx, parts.Of(r.store).Ends().Written)
 }

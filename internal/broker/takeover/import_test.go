@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -192,7 +193,7 @@ func TestImportContinuesAfterEachRecord(t *testing.T) {
 		storetest.Must(t, err)
 		cuts = append(cuts, v.PhysicalOffset())
 	}
-	cuts = append(cuts, first.store.Replica().Ends().Written)
+	cuts = append(cuts, parts.Of(first.store).Ends().Written)
 	storetest.Must(t, first.store.Close())
 	for i, cut := range cuts {
 		for _, stage := range []layout.Stage{layout.Accepted, layout.Imported, layout.NoTakeover} {
@@ -212,7 +213,7 @@ func TestImportContinuesAfterEachRecord(t *testing.T) {
 				}
 				r.open()
 				storetest.Must(t, r.store.SetRole(t.Context(), getmessage.Slave))
-				storetest.Must(t, r.store.Replica().Truncate(t.Context(), cut))
+				storetest.Must(t, parts.Of(r.store).Truncate(t.Context(), cut))
 				storetest.Must(t, r.store.SetRole(t.Context(), getmessage.Master))
 				scheduler := r.lead()
 				r.clock.Add(hour)

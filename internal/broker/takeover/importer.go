@@ -119,7 +119,7 @@ func (im *Importer) Lead(ctx context.Context) {
 }
 
 func (im *Importer) run(ctx context.Context) error {
-	replica := im.store.Replica()
+	replica := parts.Of(im.store)
 	term, end := replica.Term(), replica.Ends().Written
 	if err := replica.Await(ctx, func() bool { return replica.Ends().Visible >= end }); err != nil {
 		return err

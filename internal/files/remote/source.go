@@ -7,7 +7,7 @@
 // queues would still wait for the first run of each in turn, so [Cache.Sweep] requests those together.
 //
 // sweep.go and prefetch.go decide how many queues are requested at once. Their callers are backlog.go in the root
-// package, and node/consume_fetch.go. The slave's answer is in read_fetch.go of the root package.
+// package, and node/consume_fetch.go. The slave's answer is in internal/store/supply.
 //
 // Invariant: a reader gets a record only if it passes its checksums, names the requested queue and offset, and lies
 // between the queue's floor and the high watermark. No run outlasts the generation of its queue.

@@ -10,7 +10,7 @@ import (
 	"math"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/base/private"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/statelog"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
@@ -55,7 +55,7 @@ func (c *Catalog) Change(
 	if err := c.checkRoom(name, &value); err != nil {
 		return false, err
 	}
-	if ctx, err = private.Of(c.store).AdmitContext(ctx); err != nil {
+	if ctx, err = parts.Of(c.store).AdmitContext(ctx); err != nil {
 		return false, err
 	}
 	former := before.MaxMessages
@@ -78,10 +78,10 @@ func (c *Catalog) submit(
 	ctx context.Context, term int64, record *message.Message, exists bool,
 ) (wait func(context.Context) error, _ error) {
 	class := work.Class{Origin: work.Urgent}
-	_, waitAs, err := private.Of(c.store).Submit(ctx, class, term, record)
+	_, waitAs, err := parts.Of(c.store).Submit(ctx, class, term, record)
 	if errors.Is(err, warmlog.ErrNoSpace) && exists {
 		class.Origin = work.Partial
-		_, waitAs, err = private.Of(c.store).Submit(ctx, class, term, record)
+		_, waitAs, err = parts.Of(c.store).Submit(ctx, class, term, record)
 	}
 	return func(ctx context.Context) error { return waitAs(ctx, class) }, err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -165,7 +166,7 @@ func (c *Catalog) outdated() error {
 	if !c.hasGoal {
 		c.goal, c.hasGoal = master[0].Written, true
 	}
-	isFull := errors.Is(c.store.Replica().Writable(), warmlog.ErrNoSpace)
+	isFull := errors.Is(parts.Of(c.store).Writable(), warmlog.ErrNoSpace)
 	if behind := min(c.goal, master[0].Written) - c.parts.Log.Max(); behind > 0 && !isFull {
 		return fmt.Errorf("the limits of topics may have changed: this node has not copied the log up to %d", c.goal)
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/statelog"
 	"github.com/warmlog/warmlog/progress"
 )
@@ -116,7 +117,7 @@ func (c *Catalog) saveIf(ctx context.Context, isDue func(saved, now mark) bool) 
 	wasAdopted := c.isAdopted.Swap(false)
 	text, at := c.encode()
 	// No file may have a change whose record a power cut removes: it could not be taken back.
-	err := c.store.Replica().Flush(ctx, min(at.End, c.parts.Log.Max()))
+	err := parts.Of(c.store).Flush(ctx, min(at.End, c.parts.Log.Max()))
 	if err == nil {
 		err = c.file.Save(text)
 	}

@@ -103,7 +103,7 @@ func (s *State) hold(ctx context.Context, physical int64) error {
 	return err
 }
 
-// target returns the physical offset below which the log is to be freed, or 0. See [warmlog.Replica.SetCompactor].
+// target returns the physical offset below which the log is to be freed, or 0. See SetCompactor in [parts.Appends].
 func (s *State) target(below int64, forced bool, end int64) int64 {
 	segment, slaveBegin := s.j.store.SegmentSize(), s.j.parts.Retention.LatestSlaveBegin()
 	switch {
@@ -132,7 +132,7 @@ func (s *State) minGain() int64 {
 	if s.held != noKeepPoint { // the copies of a holder need not be attachments
 		copies = max(copies, s.copied)
 	}
-	if store.Writable() == nil && !s.j.ledger.IsShort() && !s.j.parts.Health.IsCleaning() {
+	if s.j.parts.Writable() == nil && !s.j.ledger.IsShort() && !s.j.parts.Health.IsCleaning() {
 		return copies
 	}
 	return min(copies, max(store.SegmentSize(), copies/minGainShare))
@@ -169,12 +169,12 @@ func (j *Journal) compact(ctx context.Context, below int64, forced bool) error {
 		return err
 	}
 	end := j.parts.Appender.End()
-	if err := j.store.Flush(ctx, end); err != nil {
+	if err := j.parts.Flush(ctx, end); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxCompactionWait)
 	defer cancel()
-	return j.store.Await(ctx, func() bool { return j.store.Ends().Visible >= end })
+	return j.parts.Await(ctx, func() bool { return j.parts.Ends().Visible >= end })
 }
 
 // askHolders returns the lowest physical offset that holders need, and makes the keep point cover it.

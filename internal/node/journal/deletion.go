@@ -34,7 +34,7 @@ func (s *State) Stamp(topic string, queue int32) int64 {
 // dropDeleted drops the tables and timers of deleted queues. That needs no record: the store keeps a tombstone as long
 // as the records before it.
 func (s *State) dropDeleted() {
-	count := s.j.store.Ends().Deletions
+	count := s.j.parts.Ends().Deletions
 	if s.generations != nil && count == s.deletions {
 		return
 	}
@@ -117,7 +117,7 @@ func (l ledgerJournal) Delete(appendRecords func() error) error {
 	defer l.j.mu.Unlock()
 	_ = l.j.state.writeStaged() // their callers get the error
 	err := appendRecords()
-	if s := l.j.state; err == nil && s != nil && s.term == l.j.store.Term() {
+	if s := l.j.state; err == nil && s != nil && s.term == l.j.parts.Term() {
 		s.dropDeleted()
 	}
 	return err

@@ -61,7 +61,7 @@ func (s *State) checkCursors(ctx context.Context) error {
 // awaited is a physical offset that the high watermark must reach before the journal of a term is used.
 type awaited struct{ term, end int64 }
 
-func (a awaited) lasts(store warmlog.Replica) bool {
+func (a awaited) lasts(store *warmlog.Store) bool {
 	_, visible := store.Bounds()
-	return a.term == store.Term() && visible < a.end
+	return a.term == parts.Of(store).Term() && visible < a.end
 }

@@ -57,7 +57,7 @@ type Journal struct {
 	//lint:ignore U1000 package private uses it
 	journalAccess
 
-	store  warmlog.Replica
+	store  *warmlog.Store
 	parts  *parts.Parts
 	ledger *work.Ledger
 	costs  work.Costs
@@ -116,14 +116,13 @@ type waitFunc = func(context.Context, work.Class) error
 
 // Open returns the journal of a writable store, which can have one at a time. The first use reads it.
 func Open(store *warmlog.Store, logger *slog.Logger) (*Journal, error) {
-	r := store.Replica()
-	j := &Journal{store: r, logger: logger, watched: map[string]chan struct{}{}}
+	j := &Journal{store: store, logger: logger, watched: map[string]chan struct{}{}}
 	j.parts = parts.Of(store)
 	j.ledger = j.parts.Work
 	if j.ledger != nil { // else the store is read-only, and refuses the compactor
 		j.costs = j.ledger.Costs()
 	}
-	if err := r.SetCompactor(j.compact); err != nil {
+	if err := j.parts.SetCompactor(j.compact); err != nil {
 		return nil, err
 	}
 	j.ledger.Open(ledgerJournal{j})
@@ -140,12 +139,12 @@ func (j *Journal) Close() {
 	}
 	j.state.saveAtClose()
 	if j.state != nil && j.state.wait != nil {
-		_ = j.store.Flush(context.Background(), math.MaxInt64) // for the next Journal; the store reports a failure
+		_ = j.parts.Flush(context.Background(), math.MaxInt64) // for the next Journal; the store reports a failure
 	}
 	j.closed = true
 	j.unload()
 	j.ledger.Close()
-	_ = j.store.SetCompactor(nil) // cannot fail in a writable store
+	_ = j.parts.SetCompactor(nil) // cannot fail in a writable store
 }
 
 // unload drops the state, with the progress that is in memory only. The caller holds mu.
@@ -200,7 +199,7 @@ func (j *Journal) peekAs(ctx context.Context, class work.Class, f func(*State) e
 
 // doLocked brings the state up to date, and calls f.
 func (j *Journal) doLocked(ctx context.Context, class work.Class, f func(*State) error) error {
-	switch term := j.store.Term(); {
+	switch term := j.parts.Term(); {
 	case j.closed:
 		return warmlog.ErrClosed
 	case ctx.Err() != nil:

@@ -82,7 +82,7 @@ func (l ledgerJournal) Positions(ctx context.Context) (all []work.Position, err 
 	if !errors.Is(err, warmlog.ErrRole) {
 		return all, err
 	}
-	s, err := l.j.load(ctx, l.j.store.Term())
+	s, err := l.j.load(ctx, l.j.parts.Term())
 	if err != nil {
 		return nil, err
 	}

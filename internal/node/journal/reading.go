@@ -44,8 +44,8 @@ func Read(ctx context.Context, store *warmlog.Store, f func(*State) error) error
 
 // replayStore returns a state that is private to the caller.
 func replayStore(ctx context.Context, store *warmlog.Store) (*State, error) {
-	j := &Journal{store: store.Replica(), parts: parts.Of(store)}
-	s, err := j.load(ctx, j.store.Term())
+	j := &Journal{store: store, parts: parts.Of(store)}
+	s, err := j.load(ctx, j.parts.Term())
 	if err != nil {
 		return nil, fmt.Errorf("replay %s: %w", warmlog.JournalTopic, err)
 	}

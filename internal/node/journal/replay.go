@@ -137,7 +137,7 @@ func decodeOwn(v *message.View) (h header, changes []Change, ok bool) {
 // joined after all their messages had expired. The old positions would skip new messages.
 func (s *State) findRestarted(ctx context.Context) error {
 	store := s.j.store
-	if store.Ends().Min == 0 {
+	if s.j.parts.Ends().Min == 0 {
 		return nil
 	}
 	if err := store.Dispatch(ctx); err != nil && !errors.Is(err, warmlog.ErrReadOnly) { // see ReadTable
@@ -313,7 +313,7 @@ func (s *State) recordAfter(v *message.View) (next message.View, at int64, err e
 		return next, at, err
 	}
 	var head [message.BlankSize]byte
-	if _, err := s.j.store.ReadRaw(at, head[:]); err != nil {
+	if _, err := s.j.parts.ReadRaw(at, head[:]); err != nil {
 		return next, at, err
 	}
 	if size, magic := message.Size(head[:]); magic == message.MagicBlank {

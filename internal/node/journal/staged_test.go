@@ -67,7 +67,7 @@ func agreedRows(t *testing.T, j *Journal) (inMemory map[rowName]int64) {
 		inMemory = values(s)
 		return nil
 	}))
-	replayed, err := j.load(t.Context(), j.store.Term())
+	replayed, err := j.load(t.Context(), j.parts.Term())
 	storetest.Must(t, err)
 	if logged := values(replayed); !maps.Equal(inMemory, logged) {
 		t.Errorf("the memory has %v, the log %v", inMemory, logged)
@@ -160,12 +160,12 @@ func TestRefusedRecordFailsAllItsCallsAndChangesNothing(t *testing.T) {
 	storetest.Must(t, errors.Join(share(t.Context(), j, leaseOf(0)...), share(t.Context(), j, leaseOf(1)...)))
 	var refuses atomic.Bool
 	errRefused := errors.New("the lease is lost")
-	j.store.SetReplicas(func() error {
+	j.parts.SetReplicas(func() error {
 		if refuses.Load() {
 			return errRefused
 		}
 		return nil
-	}, nil)
+	}, nil, nil)
 	refuses.Store(true)
 	errs := shareAtOnce(t, j, 8, func(call int64) []Change { return append(leaseOf(2+call), ackOf(call%3)) })
 	for call, err := range errs {
@@ -181,12 +181,12 @@ func TestStagedChangesStayInMemoryOnAFullDisk(t *testing.T) {
 	j := open(t)
 	storetest.Must(t, share(t.Context(), j, leaseOf(0)...))
 	var isFull atomic.Bool
-	j.store.SetReplicas(func() error { // asked once by the write, and then before its changes stay in memory
+	j.parts.SetReplicas(func() error { // asked once by the write, and then before its changes stay in memory
 		if isFull.Swap(false) {
 			return warmlog.ErrNoSpace
 		}
 		return nil
-	}, nil)
+	}, nil, nil)
 	stageOnly(t, j, leaseOf(1)...)
 	o := stageOnly(t, j, ackOf(0))
 	isFull.Store(true)
@@ -215,7 +215,7 @@ func TestCloseWritesStagedChanges(t *testing.T) {
 	o := stageOnly(t, j, leaseOf(0)...)
 	j.Close()
 	storetest.Must(t, o.err)
-	j, err := Open(j.store.Store, slog.New(slog.DiscardHandler))
+	j, err := Open(j.store, slog.New(slog.DiscardHandler))
 	storetest.Must(t, err)
 	checkJobs(t, j, 1, 0)
 }

@@ -6,7 +6,7 @@ import (
 	"math"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/base/private"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
@@ -101,7 +101,7 @@ func (s *State) append(
 		c := &changes[i]
 		c.stamp = s.Stamp(c.Key.Topic, c.Key.QueueID)
 		if h.KeepPoint == noKeepPoint && c.Key.Kind != Levels {
-			h.KeepPoint = s.j.store.Ends().Written
+			h.KeepPoint = s.j.parts.Ends().Written
 		}
 	}
 	var n int
@@ -119,30 +119,30 @@ func (s *State) append(
 	s.clock.written = at[0].StoreTimestamp
 	last := at[len(at)-1]
 	s.end = last.PhysicalOffset + int64(last.Size)
-	s.last = at[min(1, len(at)-1)]
+	s.last = warmlog.Appended(at[min(1, len(at)-1)])
 	return n, s.last, nil
 }
 
 // submit appends a record with its messages, if the disk space that they may use suffices.
 func (s *State) submit(
 	ctx context.Context, class work.Class, all []*message.Message, changes []Change,
-) ([]warmlog.Appended, waitFunc, error) {
-	store := s.j.store
+) ([]parts.Appended, waitFunc, error) {
+	store := s.j.parts
 	if s.needsReplicas(len(all) > 1, changes) {
 		class.ReplicasOptional = false
 	}
-	at, wait, err := private.Of(store.Store).Submit(ctx, class, s.term, all...)
+	at, wait, err := store.Submit(ctx, class, s.term, all...)
 	if class.Origin == work.Owed && errors.Is(err, warmlog.ErrNoSpace) {
 		// Holders may have delivered messages since the last count, so that the headroom covers the rest.
 		if _, failed := s.j.ledger.Recount(ctx); failed == nil {
-			at, wait, err = private.Of(store.Store).Submit(ctx, class, s.term, all...)
+			at, wait, err = store.Submit(ctx, class, s.term, all...)
 		}
 	}
 	for class.Origin.Rule().AwaitsSync && errors.Is(err, warmlog.ErrBusy) {
 		if err := store.Flush(ctx, math.MaxInt64); err != nil {
 			return nil, nil, err
 		}
-		at, wait, err = private.Of(store.Store).Submit(ctx, class, s.term, all...)
+		at, wait, err = store.Submit(ctx, class, s.term, all...)
 	}
 	return at, wait, err
 }

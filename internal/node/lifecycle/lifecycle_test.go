@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/node/lifecycle"
 	"github.com/warmlog/warmlog/internal/node/offsets"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/statelog"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -107,8 +108,8 @@ func TestFirstTruncationOfAFormerMasterWaitsForItsStates(t *testing.T) {
 	a := open(t, dirA, memberOf("a", nil))
 	b := open(t, dirB, memberOf("b", a))
 	next := storetest.Append(t, a.Store(), position.Topic, 0, 0, 3)
-	shared := a.Store().Replica().Ends().Written
-	waitfor.Equal(t, "the end of the copy", shared, func() int64 { return b.Store().Replica().Ends().Visible })
+	shared := parts.Of(a.Store()).Ends().Written
+	waitfor.Equal(t, "the end of the copy", shared, func() int64 { return parts.Of(b.Store()).Ends().Visible })
 	storetest.Must(t, b.Close())
 	storetest.Append(t, a.Store(), position.Topic, 0, next, 2) // b never gets these
 	storetest.Must(t, a.Close())

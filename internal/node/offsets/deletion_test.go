@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -20,7 +19,7 @@ func TestOffsetsOutlastTheMessagesOfADeletedTopic(t *testing.T) {
 		Logger: slog.New(slog.DiscardHandler),
 	})
 	must(t, err)
-	log := &storeLog{stopped(nil), store.Replica(), parts.Of(store)}
+	log := &storeLog{stopped(nil), store, parts.Of(store)}
 	table.Attach(ctx, log, log.End())
 	defer table.reader.Close()
 	for round := range 100 {
@@ -31,7 +30,7 @@ func TestOffsetsOutlastTheMessagesOfADeletedTopic(t *testing.T) {
 		table.Current().Reset(billing.Topic, billing.Group, 0, 2)
 		record := table.RecordOfDeletion(billing.Topic, "")
 		d := work.Deletion{Topic: billing.Topic, Term: log.Term(), With: []*message.Message{record}}
-		_, wait, err := private.Of(store).SubmitDeletion(ctx, d)
+		_, wait, err := parts.Of(store).SubmitDeletion(ctx, d)
 		must(t, err)
 		_, err = store.QueueEnd(ctx, billing.Topic, 0)
 		must(t, err)

@@ -17,8 +17,8 @@ import (
 	"github.com/warmlog/warmlog/replication"
 )
 
-// Log is what a table needs of a replicated store. The methods without a comment are those of replication.Node and
-// warmlog.Replica.
+// Log is what a table needs of a replicated store. The methods without a comment are those of replication.Node,
+// warmlog.Store and parts.Parts.
 type Log interface {
 	positions.Queues
 	replicated
@@ -81,13 +81,23 @@ func (r running) MayFollowLoss() bool { return private.Of(r.Node).MayFollowLoss(
 
 // NewLog returns the log of a store with its replication.
 func NewLog(store *warmlog.Store, r *replication.Node) Log {
-	return &storeLog{running{r}, store.Replica(), parts.Of(store)}
+	return &storeLog{running{r}, store, parts.Of(store)}
 }
 
 type storeLog struct {
 	replicated
-	warmlog.Replica
+	*warmlog.Store
 	parts *parts.Parts
+}
+
+func (l *storeLog) Term() int64 { return l.parts.Term() }
+
+func (l *storeLog) Writable() error { return l.parts.Writable() }
+
+func (l *storeLog) Flush(ctx context.Context, to int64) error { return l.parts.Flush(ctx, to) }
+
+func (l *storeLog) QueueOffset(ctx context.Context, topic string, queue int32, physical int64) (int64, error) {
+	return l.parts.QueueOffset(ctx, topic, queue, physical)
 }
 
 func (l *storeLog) Generation(topic string, queue int32, known int64) int64 {
@@ -166,7 +176,7 @@ func (l *storeLog) States() *statelog.Log { return l.parts.States }
 func (l *storeLog) LastRewind() *rewinds.Rewind { return l.parts.Queues.LastRewind() }
 
 func (l *storeLog) Write(ctx context.Context, class work.Class, term int64, record *message.Message) (int64, error) {
-	at, _, err := private.Of(l.Store).Submit(ctx, class, term, record)
+	at, _, err := l.parts.Submit(ctx, class, term, record)
 	if err != nil {
 		return 0, err
 	}

@@ -25,7 +25,7 @@ func Read(ctx context.Context, store *warmlog.Store, epochs positions.History, w
 		warn.Warn("using the backup of the offsets, which can be older", "error", origin.Why, "backup", origin.Path)
 	}
 	t := newTable(Options{Moved: func(string) {}, Urgent: func() {}, Logger: warn}, stored)
-	log := readOnlyLog{&storeLog{stopped(epochs), store.Replica(), parts.Of(store)}}
+	log := readOnlyLog{&storeLog{stopped(epochs), store, parts.Of(store)}}
 	t.Attach(ctx, log, log.End())
 	defer t.reader.Close()
 	_, err = t.catchUp(ctx)

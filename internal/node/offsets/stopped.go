@@ -16,7 +16,7 @@ import (
 func Maintain(
 	ctx context.Context, store *warmlog.Store, epochs positions.History, warn *slog.Logger,
 ) (finish func() error, _ error) {
-	log := &storeLog{stoppedMaster{stopped(epochs)}, store.Replica(), parts.Of(store)}
+	log := &storeLog{stoppedMaster{stopped(epochs)}, store, parts.Of(store)}
 	if !log.HasRecords() {
 		return nil, nil
 	}

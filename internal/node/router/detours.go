@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/routing"
 )
 
@@ -67,7 +68,7 @@ func (r *Router) lacksEntries(p *Pull, batch *getmessage.Batch) bool {
 	if p.Request.Offset != batch.MaxOffset {
 		return batch.Status != getmessage.OffsetTooSmall
 	}
-	ends := r.store.Replica().Ends()
+	ends := parts.Of(r.store).Ends()
 	return ends.Failed != nil || ends.Written-ends.Visible > 2*returnBelow(batch)
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/sources"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/routing"
@@ -99,7 +100,7 @@ func (r *Router) Earlier() (best Earlier, ok bool) {
 			best, ok = one, true
 		}
 	}
-	start, nodes := r.store.Replica().Ends().Min, r.replication.Others(nil)
+	start, nodes := parts.Of(r.store).Ends().Min, r.replication.Others(nil)
 	sends, older := r.usesKeepers(), r.sources.Older()
 	if i := slices.IndexFunc(older, func(o sources.Older) bool { return o.Direct != nil }); i >= 0 {
 		start, older = min(start, older[i].Start+1), older[:i]
@@ -146,7 +147,7 @@ func (r *Router) BeginsFirst() bool {
 		return r.Leads() && !slave.IsKeeper
 	}
 	keeperStart := r.Master().KeeperStart
-	return keeperStart != nil && r.Follows() && r.store.Replica().Ends().Min <= *keeperStart
+	return keeperStart != nil && r.Follows() && parts.Of(r.store).Ends().Min <= *keeperStart
 }
 
 // routeExpired applies the rule of this file to the answer of the other rules. It corrects the batch's NextOffset.
@@ -169,7 +170,7 @@ func (r *Router) routeExpired(
 		batch.NextOffset = batch.MinOffset
 		return routing.Answer{Code: routing.PullOffsetMoved, Broker: r.PublicID()}, Backlog
 	case reason == CaughtUp && batch.NextOffset < batch.MaxOffset:
-		if nextRecord(batch, r.store.Replica().Ends().Visible) < r.Master().Start {
+		if nextRecord(batch, parts.Of(r.store).Ends().Visible) < r.Master().Start {
 			return routing.Answer{Code: answer.Code, Broker: r.PublicID()}, Backlog
 		}
 	}

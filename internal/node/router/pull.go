@@ -7,6 +7,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/node/offsets"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/routing"
 )
 
@@ -279,7 +280,7 @@ func (r *Router) route(p *Pull, batch *getmessage.Batch, status routing.Status) 
 	peers := room[:0]
 	if self.Slave || pull.Suggest { // otherwise the rules do not use the peers
 		peers = r.Peers(peers, batch.Decision.Threshold)
-		pull.End = r.store.Replica().Ends().Visible
+		pull.End = parts.Of(r.store).Ends().Visible
 		pull.Next = nextRecord(batch, pull.End)
 	}
 	if !self.Slave && len(peers) > 0 {

@@ -131,7 +131,7 @@ func (r *Router) announce() {
 	r.announcing.Lock()
 	defer r.announcing.Unlock()
 	info := r.Self()
-	info.Start, info.Limits, info.Nodes = r.store.Replica().Ends().Min, new(r.limits()), r.sources.List()
+	info.Start, info.Limits, info.Nodes = parts.Of(r.store).Ends().Min, new(r.limits()), r.sources.List()
 	if slave, _ := r.Earlier(); slave.IsKeeper {
 		info.KeeperStart = &slave.Start
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/store/history"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/routing"
 )
 
@@ -52,7 +53,7 @@ func (s *source) choose(reader remote.Name, physical int64) (name string, ok boo
 	})
 	self := r.describe()
 	self.ReturnBelow = 1 // the reader does not move, so even one record is worth it
-	pull := routing.Pull{Status: routing.Found, Suggest: true, Next: physical, End: r.store.Replica().Ends().Visible}
+	pull := routing.Pull{Status: routing.Found, Suggest: true, Next: physical, End: parts.Of(r.store).Ends().Visible}
 	group := routing.Group{WhenSlow: routing.AnySlave}
 	if r.options.Brokers != nil {
 		group = r.options.Brokers(reader.Group)

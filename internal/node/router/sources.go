@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/rewinds"
 	"github.com/warmlog/warmlog/internal/store/sources"
 	"github.com/warmlog/warmlog/replication"
@@ -64,7 +65,7 @@ func (g groupView) Present() sources.Present {
 		}
 	}
 	if g.Leads() {
-		p.Written = g.store.Replica().Ends().Written
+		p.Written = parts.Of(g.store).Ends().Written
 	}
 	p.Remembered = g.replication.AbsentSlaves()
 	p.HasCorruption = g.parts.Repair != nil && len(g.parts.Repair.List().All()) > 0

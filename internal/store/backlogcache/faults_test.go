@@ -188,7 +188,7 @@ func rawLog(t *testing.T, key string) (raw []byte, rounds int64) {
 	}
 	raw = make([]byte, master.end())
 	for at := 0; at < len(raw); {
-		n, err := master.store.Replica().ReadRaw(int64(at), raw[at:])
+		n, err := parts.Of(master.store).ReadRaw(int64(at), raw[at:])
 		must(t, err)
 		at += n
 	}
@@ -201,14 +201,14 @@ func TestOtherRecordsAtTheSamePlaceAfterATruncation(t *testing.T) {
 	storetest.Each(t, map[string]int64{"truncation": segment, "start over": 0}, func(t *testing.T, cut int64) {
 		f := newFixture(t, warmlog.Options{Role: getmessage.Slave})
 		f.move("billing", 0, 0)
-		must(t, f.store.Replica().AppendRaw(t.Context(), 0, abandoned))
+		must(t, parts.Of(f.store).AppendRaw(t.Context(), 0, abandoned))
 		step(t, f.store)
 		if cut > 0 {
-			must(t, f.store.Replica().Truncate(t.Context(), cut))
+			must(t, parts.Of(f.store).Truncate(t.Context(), cut))
 		} else {
-			must(t, f.store.Replica().StartOver(t.Context()))
+			must(t, parts.Of(f.store).StartOver(t.Context()))
 		}
-		must(t, f.store.Replica().AppendRaw(t.Context(), cut, adopted[cut:]))
+		must(t, parts.Of(f.store).AppendRaw(t.Context(), cut, adopted[cut:]))
 		step(t, f.store)
 		f.rounds = rounds
 		f.restart(nothing)

@@ -10,9 +10,8 @@
 // entry does not touch the table.
 //
 // key.go decides which messages are duplicates. Its callers add their own rules: the root's deduplication.go for Put,
-// schedule/duplicate.go for timers, and broker/duplicates.go for RocketMQ's clients. In the root, put_batch_key.go
-// handles the key of a batch, put_expected_end.go keys with an expected end, and put_inherited_keys.go the keys of
-// results.
+// schedule/duplicate.go for timers, and broker/duplicates.go for RocketMQ's clients. The root also handles the
+// key of a batch and keys with an expected end there, and the keys of results in commit.go.
 //
 // A duplicate returns only once the whole batch of its original is as durable and replicated as the caller asks. The
 // original alone is not enough, because a crash that loses the rest of its batch removes the original, too.

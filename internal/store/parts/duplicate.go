@@ -6,7 +6,7 @@ import (
 	"github.com/warmlog/warmlog/internal/store/dedup"
 )
 
-// Duplicate is the result of [Parts.FindDuplicate] for a message whose unique key is taken.
+// Duplicate is the result of FindDuplicate in [Appends] for a message whose unique key is taken.
 type Duplicate struct {
 	Original dedup.Place
 	// Wait counts the duplicate, and waits until the original has the store's durability. It returns the number of

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -47,9 +48,9 @@ func TestEarlyExaminationDoesNotClearARecord(t *testing.T) {
 			master := newMaster(t)
 			master.flip(master.at[i] + inQueueOffset)
 			slave := master.slaveUpTo(i)
-			must(t, slave.Replica().AppendRaw(t.Context(), master.at[i], master.bytes()[master.at[i]:]))
+			must(t, parts.Of(slave).AppendRaw(t.Context(), master.at[i], master.bytes()[master.at[i]:]))
 			examineEarly(slave)
-			must(t, slave.Replica().SetVisibleLimit(master.at[records]))
+			must(t, parts.Of(slave).SetVisibleLimit(master.at[records]))
 			must(t, slave.Dispatch(t.Context()))
 			must(t, slave.repairer().Review(t.Context()))
 			if _, isListed := slave.repairer().List().At(master.at[i]); !isListed {

@@ -51,7 +51,7 @@ func newMaster(t *testing.T) replica {
 		r.at = append(r.at, placed.PhysicalOffset)
 	}
 	must(t, r.Dispatch(t.Context()))
-	r.at = append(r.at, r.Replica().Ends().Written)
+	r.at = append(r.at, parts.Of(r).Ends().Written)
 	r.intact = r.bytes()
 	return r
 }
@@ -82,8 +82,8 @@ func (r replica) killed() replica {
 func (r replica) slaveUpTo(i int) replica {
 	r.t.Helper()
 	r.Store = open(r.t, r.t.TempDir(), getmessage.Slave)
-	must(r.t, r.Replica().SetVisibleLimit(r.at[i]))
-	must(r.t, r.Replica().AppendRaw(r.t.Context(), 0, r.intact[:r.at[i]]))
+	must(r.t, parts.Of(r).SetVisibleLimit(r.at[i]))
+	must(r.t, parts.Of(r).AppendRaw(r.t.Context(), 0, r.intact[:r.at[i]]))
 	return r
 }
 
@@ -99,7 +99,7 @@ func (r replica) receive(master replica, i int) corrupt.Range {
 	must(r.t, err)
 	must(r.t, r.repairer().Import(ctx, sent, b))
 	if sent.To < r.at[records] {
-		must(r.t, r.Replica().AppendRaw(ctx, sent.To, r.intact[sent.To:]))
+		must(r.t, parts.Of(r).AppendRaw(ctx, sent.To, r.intact[sent.To:]))
 	}
 	return sent
 }
@@ -165,7 +165,7 @@ func TestSlaveStoresCorruptBytesUntilTheirRepair(t *testing.T) {
 		slave.receive(master, row.first)
 
 		slave = slave.killed()
-		must(t, slave.Replica().SetVisibleLimit(slave.at[records]))
+		must(t, parts.Of(slave).SetVisibleLimit(slave.at[records]))
 		slave.isNumberedLike(master)
 		slave = slave.killed()
 		slave.isNumberedLike(master)
@@ -183,8 +183,8 @@ func TestWatermarkPassesCorruptBytes(t *testing.T) {
 	slave := master.slaveUpTo(3)
 	master.flip(master.at[3] + 5)
 	slave.receive(master, 3)
-	must(t, slave.Replica().SetVisibleLimit(slave.at[10]))
-	if got := slave.Replica().Ends().Visible; got != slave.at[10] {
+	must(t, parts.Of(slave).SetVisibleLimit(slave.at[10]))
+	if got := parts.Of(slave).Ends().Visible; got != slave.at[10] {
 		t.Errorf("the high watermark is %d instead of %d", got, slave.at[10])
 	}
 }
@@ -196,13 +196,13 @@ func TestRangeWithoutBytesIsForgotten(t *testing.T) {
 	slave := master.slaveUpTo(3)
 	master.flip(master.at[3] + 5)
 	sent := slave.receive(master, 3)
-	must(t, slave.Replica().Truncate(t.Context(), sent.From))
+	must(t, parts.Of(slave).Truncate(t.Context(), sent.From))
 	must(t, slave.Health())
 
 	must(t, slave.repairer().List().Add(sent))
 	slave = slave.killed()
-	must(t, slave.Replica().AppendRaw(t.Context(), sent.From, slave.intact[sent.From:]))
-	must(t, slave.Replica().SetVisibleLimit(slave.at[records]))
+	must(t, parts.Of(slave).AppendRaw(t.Context(), sent.From, slave.intact[sent.From:]))
+	must(t, parts.Of(slave).SetVisibleLimit(slave.at[records]))
 	slave.isRepaired()
 }
 
@@ -319,7 +319,7 @@ func TestZerosDoNotResembleALog(t *testing.T) {
 	t.Parallel()
 	s := storetest.Create(t, t.TempDir(), warmlog.Options{})
 	storetest.Append(t, s, "orders", 0, 0, 500)
-	zeros := make([]byte, s.Replica().Ends().Written)
+	zeros := make([]byte, parts.Of(s).Ends().Written)
 	if err := parts.Of(s).Repair.Resembles(t.Context(), 0, zeros); !errors.Is(err, repair.ErrDiverged) {
 		t.Errorf("got %v", err)
 	}
@@ -347,7 +347,7 @@ func TestTruncationAfterCorruptBlank(t *testing.T) {
 	i, _ := slices.BinarySearch(slave.at, segmentSize)
 	size, _ := message.Size(slave.intact[slave.at[i-1]:])
 	slave.flip(slave.at[i-1] + int64(size) + 5)
-	must(t, slave.Replica().Truncate(t.Context(), segmentSize))
+	must(t, parts.Of(slave).Truncate(t.Context(), segmentSize))
 }
 
 // The index has the keys of deleted messages, too. Verify expects them, and a fail-over can take the deletion back.
@@ -357,9 +357,9 @@ func TestRepairIndexesADeletedMessage(t *testing.T) {
 	master.flip(master.at[i] + 100)
 	slave := master.slaveUpTo(i)
 	deletion := warmlog.Deletion{Topic: "orders", QueueID: i % queues, Position: master.at[records]}
-	must(t, slave.Replica().ApplyDeletions([]warmlog.Deletion{deletion}))
+	must(t, parts.Of(slave).ApplyDeletions([]warmlog.Deletion{deletion}))
 	slave.receive(master, i)
-	must(t, slave.Replica().SetVisibleLimit(master.at[records]))
+	must(t, parts.Of(slave).SetVisibleLimit(master.at[records]))
 	must(t, slave.Dispatch(t.Context()))
 	slave.patch()
 	must(t, slave.repairer().Review(t.Context()))

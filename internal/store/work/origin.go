@@ -5,7 +5,6 @@ import "github.com/warmlog/warmlog/internal/files/reserve"
 // Origin is the kind of a write: the reason why it is made. Its [Rule] has the limits that apply to it.
 type Origin uint8
 
-// The first three are the values of warmlog.Priority.
 const (
 	// New adds messages of the user, or work that waits.
 	New Origin = iota

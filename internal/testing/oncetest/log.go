@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -43,9 +44,9 @@ func recordOf(v *message.View) (Record, error) {
 
 // readLog returns the records of workloads in the written log of a store, also those that readers do not see.
 func readLog(s *warmlog.Store) (log []Record, err error) {
-	raw := make([]byte, s.Replica().Ends().Written)
+	raw := make([]byte, parts.Of(s).Ends().Written)
 	for at := 0; at < len(raw); {
-		n, err := s.Replica().ReadRaw(int64(at), raw[at:])
+		n, err := parts.Of(s).ReadRaw(int64(at), raw[at:])
 		if err != nil || n == 0 {
 			return nil, errors.Join(fmt.Errorf("the log ends at %d instead of %d", at, len(raw)), err)
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -82,12 +83,13 @@ func (w *Workload) Step(t *Term) {
 		for range 2 {
 			c := w.next(t, true)
 			answered.Add(1)
-			t.store.AppendAsync(c.messages()[0], c.durability(), func(at warmlog.Appended, err error) {
+			isFlushed := c.durability() == warmlog.Flushed
+			parts.Of(t.store).AppendAsync(c.messages()[0], isFlushed, func(at parts.Appended, err error) {
 				defer answered.Done()
 				if at.Size == 0 {
 					w.answer(c, nil, err)
 				} else {
-					w.answer(c, []warmlog.Appended{at}, err)
+					w.answer(c, []warmlog.Appended{warmlog.Appended(at)}, err)
 				}
 			})
 		}

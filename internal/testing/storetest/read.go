@@ -126,16 +126,16 @@ func Short(offsets []int64) string {
 // AwaitAged waits until no record of a store counts as just written, so that pulls with Verify check all of them.
 func AwaitAged(t testing.TB, s *warmlog.Store) {
 	t.Helper()
-	end := s.Replica().Ends().Written
+	end := parts.Of(s).Ends().Written
 	waitfor.True(t, "the end of the fresh records", func() bool { return parts.Of(s).Reader.Log.Fresh() >= end })
 }
 
-// AwaitEnds waits in [warmlog.Replica.Await] until the ends of a store's log are as wanted.
+// AwaitEnds waits until the ends of a store's log are as wanted.
 func AwaitEnds(t testing.TB, s *warmlog.Store, what string, wanted func(commitlog.Ends) bool) {
 	t.Helper()
 	waitfor.Call(t, what, func(ctx context.Context) error {
-		if err := s.Replica().Await(ctx, func() bool { return wanted(s.Replica().Ends()) }); err != nil {
-			return fmt.Errorf("%w: %+v", err, s.Replica().Ends())
+		if err := parts.Of(s).Await(ctx, func() bool { return wanted(parts.Of(s).Ends()) }); err != nil {
+			return fmt.Errorf("%w: %+v", err, parts.Of(s).Ends())
 		}
 		return nil
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -42,7 +43,7 @@ var Readers = map[string]Read{
 		return w.checkFirst(viewsOf(s.FollowFrom(ctx, w.Topic, w.QueueID, warmlog.PositionAt(w.Offset))))
 	},
 	"FollowLog": func(ctx context.Context, s *warmlog.Store, w Wanted) error {
-		return w.checkFirst(viewsOf(s.FollowLogFrom(ctx, warmlog.PositionAt(w.Physical))))
+		return w.checkFirst(parts.Of(s).FollowLog(ctx, w.Physical))
 	},
 }
 

@@ -1,4 +1,6 @@
-package warmlog
+// Package supply answers the requests of a master that fetches records from this store. Package remote has the
+// master's side, and explains when it fetches.
+package supply
 
 import (
 	"context"
@@ -8,12 +10,34 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/remote"
+	"github.com/warmlog/warmlog/internal/store/record"
+	"github.com/warmlog/warmlog/internal/store/view"
 	"github.com/warmlog/warmlog/message"
 )
 
-// A master fetches records from its slaves: see package remote. This file has the store's part at both ends.
+// Store is the store that supplies, as far as a Supplier reads through it.
+type Store interface {
+	// Answer answers a pull whose offset belongs to the present generation of its queue.
+	Answer(context.Context, *getmessage.Request, *getmessage.Batch) error
+	// AwaitVisible waits until the queues have every message of the visible log, and returns the dispatched offset.
+	AwaitVisible(context.Context) (int64, error)
+	// FindQueue returns a queue after dispatching the rest of the log.
+	FindQueue(ctx context.Context, topic string, id int32) (q view.Queue, isKnown bool, err error)
+	// ReadAheadBudget returns the bytes of memory for reading ahead.
+	ReadAheadBudget() int64
+}
+
+// Supplier answers for one store. It has no state, so it may be called concurrently.
+type Supplier struct {
+	Store   Store
+	Queues  *view.Queues
+	Records *record.Source
+	Reader  *getmessage.Reader
+	Limits  getmessage.Limits // of pulls, with their defaults
+}
 
 const (
 	// An answer ends after maxSupplyTime, so that a slow disk gives short answers instead of late ones.
@@ -33,8 +57,8 @@ type supplying struct {
 	from, to int64
 }
 
-// supply answers the request of a master. It appends the records to an empty buffer.
-func (s *Store) supply(ctx context.Context, r *remote.Request, buffer []byte) (remote.Answer, error) {
+// Supply answers the request of a master. It appends the records to an empty buffer.
+func (s *Supplier) Supply(ctx context.Context, r *remote.Request, buffer []byte) (remote.Answer, error) {
 	if err := s.awaitDispatched(ctx, r.Dispatched); err != nil {
 		return remote.Answer{}, err
 	}
@@ -55,10 +79,10 @@ func (s *Store) supply(ctx context.Context, r *remote.Request, buffer []byte) (r
 	var b getmessage.Batch
 	defer b.Release()
 	b.Decision.Cold = true // as after an earlier batch, which saves the prefetches of pages that are probably absent
-	began, maxSpan := time.Now(), min(s.readAheadBudget()/supplySpanShare, maxSupplySpan)
+	began, maxSpan := time.Now(), min(s.Store.ReadAheadBudget()/supplySpanShare, maxSupplySpan)
 	for isFull := false; !isFull && a.Next < r.End; {
 		get.Offset, get.MaxBytes = a.Next, int64(r.MaxBytes-len(a.Records))
-		if _, err := s.answer(ctx, &get, &b); err != nil {
+		if err := s.Store.Answer(ctx, &get, &b); err != nil {
 			return a.endFor(err)
 		}
 		if len(b.Corrupt) > 0 && get.Filter != nil { // only a gap between offsets shows which message is corrupt
@@ -86,8 +110,8 @@ func (s *Store) supply(ctx context.Context, r *remote.Request, buffer []byte) (r
 // wasReadAlone reports whether a batch was cut to the limits for the disk, because no scan has loaded its records. More
 // of them would need a read each, and would take the queue away from the others before these can share a scan. With
 // 1,000 queues, that made a backlog a hundred times slower (BenchmarkFetch).
-func (s *Store) wasReadAlone(b *getmessage.Batch) bool {
-	r, limits := s.reader, &s.options.Limits
+func (s *Supplier) wasReadAlone(b *getmessage.Batch) bool {
+	r, limits := s.Reader, &s.Limits
 	isShort := len(b.Records()) <= limits.DiskMessages && b.Bytes <= limits.DiskBytes
 	return b.Decision.Cold && isShort && r.IncludeLoaded && r.Policy != getmessage.Distance
 }
@@ -120,22 +144,23 @@ func (a *supplying) endFor(reason error) (remote.Answer, error) {
 }
 
 // awaitDispatched returns an error unless this store knows the trims and deletions up to a physical offset.
-func (s *Store) awaitDispatched(ctx context.Context, physical int64) error {
-	if err := s.dispatch.AwaitVisible(ctx); err != nil {
-		return s.explained(err)
+func (s *Supplier) awaitDispatched(ctx context.Context, physical int64) error {
+	at, err := s.Store.AwaitVisible(ctx)
+	if err != nil {
+		return err
 	}
-	if at := s.dispatch.Offset(); at < physical {
+	if at < physical {
 		return fmt.Errorf("the log is copied up to %d, and not up to %d", at, physical)
 	}
 	return nil
 }
 
 // supplyRecord answers the request for the message at a physical offset.
-func (s *Store) supplyRecord(ctx context.Context, physical int64, buffer []byte) (remote.Answer, error) {
-	v, _, err := s.single.At(ctx, physical, nil)
-	isRemoved := errors.Is(err, ErrGone)
+func (s *Supplier) supplyRecord(ctx context.Context, physical int64, buffer []byte) (remote.Answer, error) {
+	v, _, err := s.Records.At(ctx, physical, nil)
+	isRemoved := errors.Is(err, commitlog.ErrGone)
 	if err == nil {
-		isRemoved, err = s.view.IsRemoved(ctx, &v)
+		isRemoved, err = s.Queues.IsRemoved(ctx, &v)
 	}
 	switch c, isCorrupt := errors.AsType[*message.CorruptionError](err); {
 	case isRemoved:
@@ -149,12 +174,13 @@ func (s *Store) supplyRecord(ctx context.Context, physical int64, buffer []byte)
 }
 
 // firstFor returns [remote.Answer].First.
-func (s *Store) firstFor(ctx context.Context, r *remote.Request) (int64, error) {
-	q, err := s.queue(ctx, r.Topic, r.QueueID)
-	if errors.Is(err, ErrUnknownQueue) { // all its messages are older than this log
-		return r.End, nil
-	} else if err != nil {
+func (s *Supplier) firstFor(ctx context.Context, r *remote.Request) (int64, error) {
+	q, isKnown, err := s.Store.FindQueue(ctx, r.Topic, r.QueueID)
+	if err != nil {
 		return 0, err
+	}
+	if !isKnown { // all its messages are older than this log
+		return r.End, nil
 	}
 	if r.Physical == remote.Expired {
 		return q.OffsetAt(ctx, r.Floor)
