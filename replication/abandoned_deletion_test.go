@@ -1,14 +1,10 @@
 package replication_test
 
 import (
-	"bytes"
 	"context"
-	"encoding/binary"
-	"fmt"
 	"testing"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/memlease"
@@ -208,34 +204,5 @@ func TestDeletionOfAnUnconfirmedMessageOutlastsARestart(t *testing.T) {
 		g.converge(a, b)
 		storetest.Append(t, a.store, replies, 0, 0, 2)
 		g.wantReplies(0, 2)
-	})
-}
-
-// withoutAdopts makes a hello that of release 0.5, so the master answers like one of that release.
-func withoutAdopts(_ int64, frame []byte) (int, event) {
-	if i := bytes.Index(frame, []byte(`"adopts"`)); i >= 0 {
-		frame[i+1] = 'x'
-		binary.BigEndian.PutUint64(frame, xxhash.Sum64(frame[8:]))
-	}
-	return len(frame), goOn
-}
-
-func TestSlaveAdoptsTheAnnouncementOfAnEarlierBroker(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		master := start(t, t.TempDir(), masterOptions(replication.Options{}))
-		storetest.Append(t, master.store, replies, 0, 0, 5)
-		p := newProxy(t, master.node.Address().String(), always(faults{up: withoutAdopts}))
-		slave := start(t, t.TempDir(), through(p, "slave"))
-		caughtUp(t, slave, master)
-		end := master.node.Status().Written
-		must(t, parts.Of(slave.store).ApplyDeletions([]warmlog.Deletion{{Topic: replies, Position: end}}))
-		slave.stop()
-		slave = start(t, slave.dir, through(p, "slave"))
-		for _, c := range []struct{ epoch, want int64 }{{master.node.Epoch() - 1, 0}, {master.node.Epoch(), 5}} {
-			text := fmt.Appendf(nil, `{"epoch":%d,"from":0,"to":%d,"list":null}`, c.epoch, end)
-			must(t, master.node.ShareDocument(replication.Document{Name: "tombstones", Data: text}))
-			time.Sleep(defaultDeadAfter)
-			storetest.Whole(t, slave.store, replies, 0, c.want)
-		}
 	})
 }

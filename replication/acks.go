@@ -41,8 +41,7 @@ func (n *Node) SetAcks(ctx context.Context, acks int) error {
 // Appends do not fail then: they wait while the slaves connect again to learn the number. Until then,
 // [Status].RestoreAcks has it.
 //
-// The lowering belongs to the group. It outlasts restarts and fail-overs, unless the next master is of release 0.4 or
-// has it only from such a node. That one waits for as many slaves as its options ask for.
+// The lowering belongs to the group. It outlasts restarts and fail-overs.
 //
 // If the number is not above acks, that of the options returns instead. So LowerAcks also turns the result of a SetAcks
 // into a temporary one. It fails if acks is above both.

@@ -6,21 +6,14 @@ import (
 	"github.com/warmlog/warmlog/internal/files/archived"
 )
 
-// RocketMQ and releases up to 0.5 know no archive. As a master, such a node would delete segments before their upload,
-// and move consumers past the archived messages. So it must not get a log that has an archive:
+// RocketMQ knows no archive. As a master, it would delete segments before their upload, and move consumers past the
+// archived messages. So it must not get a log that has an archive:
 //
-//   - A master refuses it as a slave as soon as it has a bucket, because the first record can follow at any time. With
-//     a lease, the refused node therefore leaves the in-sync set before that record is confirmed, and is not elected.
-//   - A node whose log has an archive refuses its requests, and does not follow it. Only if it has begun a later epoch
-//     by force, its report counts, because the group would have two masters otherwise.
-//
-// A bucket alone does not stop a slave, which keeps its segments until a master has uploaded them.
+//   - A master refuses it as a slave as soon as it has a bucket, because the first record can follow at any time.
+//   - A node whose log has an archive does not follow it. A bucket alone does not stop a slave, which keeps its
+//     segments until a master has uploaded them.
 
-// Both nodes report these errors.
-var (
-	errArchiveRelease  = errors.New("the log has an archive, which releases up to 0.5 ignore: upgrade the older node")
-	errArchiveProtocol = errors.New("the log has an archive, which needs warmlog's replication protocol at both nodes")
-)
+var errArchiveProtocol = errors.New("the log has an archive, which needs warmlog's replication protocol at both nodes")
 
 func (n *Node) hasArchive() bool { return n.parts.Archive.Head().Exists() }
 

@@ -29,8 +29,7 @@ type Security struct {
 	// without a secret, whatever this list has. No entry may be empty.
 	//
 	// During a change the count of refused connections can grow a little, because a node may offer the wrong secret
-	// first. A node of release 0.5 has only one secret: leave it out of the first round, and restart it first in the
-	// second. If the group has several such nodes, upgrade them before.
+	// first.
 	OtherSecrets [][]byte
 }
 
@@ -76,7 +75,7 @@ func (n *Node) greet(l *link) (nonce []byte, err error) {
 	case err != nil:
 		return nil, err
 	case !hmac.Equal(got, second):
-		return nil, fmt.Errorf("%w by this node: %w", ErrRefused, errSecret)
+		return nil, refusedHere(errSecret)
 	}
 	if l.peer != nil {
 		n.offers.accept(l.peer.name, l.secretForm)
@@ -95,8 +94,7 @@ func (n *Node) authenticate(l *link) (nonce []byte, err error) {
 		return nil, err
 	}
 	if old {
-		_, err := negotiate(spoken, versions{Oldest: 1})
-		return nil, n.refuse(l, err)
+		return nil, n.refuse(l, errTooOld)
 	}
 	got, err := l.receiveProof(nonceSize + secret.HalfSize)
 	if err != nil {

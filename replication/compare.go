@@ -64,7 +64,7 @@ func (r *logRange) compare(log *parts.Parts) error {
 // begin continues the log where a welcome says, unless the logs have to be compared byte by byte first.
 func (c *copier) begin(ctx context.Context, w *welcome) error {
 	err := c.startCopy(ctx, w)
-	if !errors.Is(err, ErrDiverged) || c.version < repairVersion || w.Same.To-w.Same.From > comparedBytes {
+	if !errors.Is(err, ErrDiverged) || w.Same.To-w.Same.From > comparedBytes {
 		return err
 	}
 	ours, err := c.n.repairs.store.Read(w.Same.From, w.Same.To)
@@ -78,12 +78,8 @@ func (c *copier) begin(ctx context.Context, w *welcome) error {
 // startCopy is start with the exchange of repairs.
 func (c *copier) startCopy(ctx context.Context, w *welcome) error {
 	err := c.start(ctx, w)
-	switch {
-	case err != nil || c.purpose != toFollow:
-	case c.version >= repairVersion:
+	if err == nil && c.purpose == toFollow {
 		c.donor.start(ctx)
-	default:
-		c.n.repairs.addUnable(ctx, w.Name)
 	}
 	return err
 }
@@ -136,15 +132,4 @@ func (s *server) compareBytes(ctx context.Context, theirs []byte) error {
 	}
 	s.proof.Store(&proof)
 	return s.link.send(seal(append(frame, ours...), kindCompare))
-}
-
-// suspectCompared has the compared range examined, after a node that cannot compare bytes has refused it.
-func (s *server) suspectCompared() {
-	same, size := s.same.Load(), s.n.store.SegmentSize()
-	if same == nil || s.proven || s.version >= repairVersion {
-		return
-	}
-	for at := same.From; at < same.To; at += size - at%size {
-		s.n.repairs.store.List().Suspect(at)
-	}
 }

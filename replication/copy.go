@@ -19,7 +19,6 @@ import (
 type copier struct {
 	n       *Node
 	link    *link
-	version int    // of the protocol; 0 before the welcome
 	nonce   []byte // of the other node; see logRange.mac
 	purpose purpose
 	docs    *exchange
@@ -32,13 +31,12 @@ type copier struct {
 	accepted   atomic.Int64  // end of the log that may be acknowledged; see caughtUp
 	appended   chan struct{} // wakes flush
 
-	numbering *awaitedNumbering // nil unless the start of the copy waits for it
+	isWelcomed bool
+	numbering  *awaitedNumbering // nil unless the start of the copy waits for it
 
 	// See tombstones.go.
-	tombstones         tombstones         // as far as they have arrived, before the welcome
-	corrections        []warmlog.Deletion // for the start of the copy
-	awaitsAnnouncement bool               // the master is of an earlier release
-	announced          int64              // the version of its last announcement
+	tombstones  tombstones         // as far as they have arrived, before the welcome
+	corrections []warmlog.Deletion // for the start of the copy
 
 	shown     int64 // the last high watermark of the other node, or 0
 	isShowDue bool  // the store has not got it yet
@@ -60,7 +58,7 @@ type copier struct {
 // copyFrom copies the log of the node at the other end of a connection: as a slave until the connection ends, otherwise
 // until it has what it wants.
 func (n *Node) copyFrom(ctx context.Context, l *link, why purpose, what want) (core.Copied, error) {
-	nonce, err := n.introduceWanting(l, why, what)
+	nonce, err := n.introduce(l, why, what)
 	if err != nil {
 		return core.Copied{}, err
 	}
@@ -76,7 +74,8 @@ func (n *Node) copyFrom(ctx context.Context, l *link, why purpose, what want) (c
 	if c.syncsLater { // reports to other nodes must not name bytes that a power cut can lose
 		_ = n.log.Flush(context.Background(), n.log.Ends().Written) // Ends reports a failure
 	}
-	if err != nil && ctx.Err() == nil && !errors.Is(err, ErrRefused) {
+	isUntold := !errors.Is(err, ErrRefused) || errors.Is(err, errTooOld)
+	if err != nil && ctx.Err() == nil && isUntold {
 		// No read limits this write any more.
 		l.limitWrites()
 		_ = l.sendJSON(kindRefuse, refusal{Reason: err.Error()}) // for the other node's status; the connection may be closed
@@ -146,7 +145,7 @@ func (c *copier) frame(ctx context.Context, k kind, b []byte) error {
 	case kindCompare:
 		return c.compareBytes(ctx, b)
 	}
-	if k == kindDeletions && c.version == 0 {
+	if k == kindDeletions && !c.isWelcomed {
 		return c.tombstones.receive(b)
 	}
 	if !c.placed.Load() {
@@ -172,14 +171,17 @@ func (c *copier) frame(ctx context.Context, k kind, b []byte) error {
 	}
 }
 
-// receiveWelcome adopts the report and the protocol version of the other node, and goes on to the start of the copy.
+// receiveWelcome adopts the report of the other node, and goes on to the start of the copy.
 func (c *copier) receiveWelcome(ctx context.Context, b []byte) error {
-	if c.version != 0 {
+	if c.isWelcomed {
 		return fmt.Errorf("%w: a second welcome", ErrWire)
 	}
 	w, err := decodeWelcome(b)
 	if err != nil {
 		return err
+	}
+	if err := c.n.oldPeers.check(w.Name, w.KnowsArchives); err != nil {
+		return refusedHere(err)
 	}
 	if c.result.Report, err = c.link.reportIn(w.Report); err != nil {
 		return err
@@ -188,8 +190,7 @@ func (c *copier) receiveWelcome(ctx context.Context, b []byte) error {
 		c.complete, c.result.Contained = true, true // the other log is a part of this one, whatever its epochs are
 		return nil
 	}
-	c.version = cmp.Or(w.Version, wireVersion)
-	c.docs.version = c.version
+	c.isWelcomed = true
 	return c.welcomed(ctx, &w)
 }
 
@@ -205,11 +206,6 @@ func (c *copier) records(ctx context.Context, b []byte) error {
 			c.clock.Store(h.clock)
 		}
 		c.link.peer.written.Store(h.visible)
-		if c.awaitsAnnouncement {
-			if err := c.adoptAnnouncement(ctx); err != nil {
-				return err
-			}
-		}
 	}
 	// Appends wait for the acknowledgement, so it goes ahead of a high watermark that only shows earlier records. That
 	// saves a lone writer about 5 % of its time. The first one and a lower one must hide these records, and come first.

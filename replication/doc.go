@@ -90,8 +90,7 @@
 //   - If one of them is the deletion of a topic or queue, the deleted messages return, with their offsets and waiting
 //     work. The node may have to read its whole log to rebuild those queues, and confirms no message until then.
 //   - If retention or a trim has deleted the last record that both logs have in common, the node moves its whole log to
-//     quarantine, and copies the master's. It cannot take back a change of settings whose record was deleted, too. Both
-//     nodes need a release after 0.4 for this case.
+//     quarantine, and copies the master's. It cannot take back a change of settings whose record was deleted, too.
 //
 // If the former master has deleted timers or the state of work queues whose copies were among those records, the
 // scheduler of the new master appends them again.
@@ -124,8 +123,6 @@
 //   - with KeepUnread, the unread messages. If the other node lacks KeepUnread, it may not know all groups, and only
 //     the ages shorten the copy.
 //   - the records of commits and settings, if the other node only copies the log and so has no tables of them
-//
-// If one of the two nodes runs release 0.5 or an earlier one, the copy begins with the oldest segment.
 //
 // # Limits
 //
@@ -161,7 +158,8 @@
 //	startover.go, retention.go         what an empty node copies; which segments stay for absent slaves
 //	exchange.go, outdated.go           documents, and whether this node has those of its master
 //	faults.go, losses.go               the states that are faults if they last; the notes of lost messages
-//	legacy.go, tombstones.go           nodes of release 0.2; the deletions of releases up to 0.5
+//	tombstones.go                      deletions without a record
+//	version.go, old_peer.go            the version of the protocol; nodes that are too old
 //
 // # Locks
 //

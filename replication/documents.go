@@ -131,8 +131,7 @@ func (d *documents) newer(theirs map[string]int64) (list []Document) {
 // The caller must not change the data afterwards.
 //
 // All documents together can have 256 MiB. ShareDocument refuses more with [ErrDocument], as it does a version that is
-// negative or above 1<<62. The last version of the document then stays. A node of release 0.2 does not receive
-// a document of about 12 MiB or more, which is logged.
+// negative or above 1<<62. The last version of the document then stays.
 func (n *Node) ShareDocument(d Document) error {
 	_, err := n.setDocument(d)
 	return err
@@ -162,8 +161,6 @@ func (n *Node) setDocument(d Document) (newer bool, err error) {
 // returned. That includes a connection which is still being set up, once the master has accepted it. A node that
 // disconnects ends the wait for it. The error is that of ctx. Call it before [Node.HandOver] and [Node.Close], so that
 // the next master has the last versions.
-//
-// A node of release 0.2 confirms nothing, so FlushDocuments waits only until its documents are sent.
 func (n *Node) FlushDocuments(ctx context.Context) error {
 	d := &n.documents
 	return d.changed.Wait(ctx, func() bool {

@@ -47,3 +47,6 @@ var (
 
 	errClosedSlave = fmt.Errorf("%w: the store is a slave, and %w", warmlog.ErrRole, ErrClosed)
 )
+
+// refusedHere returns the [ErrRefused] with which a node ends a connection that it has opened.
+func refusedHere(reason error) error { return fmt.Errorf("%w by this node: %w", ErrRefused, reason) }

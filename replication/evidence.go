@@ -42,7 +42,7 @@ var bootID = sync.OnceValue(func() string {
 	return process
 })
 
-// migrateMount translates the mount that release 0.3 has saved, if the store is still on it.
+// migrateMount translates the mount of a state without Opened, which is a fsutil.MountID, if the store is still on it.
 func migrateMount(st *core.State, paths layout.Store) {
 	if st.Opened == "" && st.Mount != "" && st.Mount == mountOf(paths, fsutil.MountID) {
 		st.Mount = machineOf(paths).Mount

@@ -12,8 +12,6 @@ import (
 )
 
 const (
-	// partsVersion is the first version of the protocol with parts and acknowledgements of documents.
-	partsVersion = 5
 	// partSize is the number of bytes of a document in one frame.
 	partSize = 64 << 10
 	// documentWindow limits the frames of documents that are sent and not handled yet. They delay the log and its
@@ -33,10 +31,9 @@ func headOf(d *Document) documentHead { return documentHead{d.Name, d.Version, l
 // exchange exchanges documents with another node: first all, later those that change. One goroutine sends, and one
 // receives. The receiving one never writes to the connection, or both ends could wait for each other.
 type exchange struct {
-	n       *Node
-	link    *link
-	version int              // of the protocol; set before the first document
-	theirs  map[string]int64 // versions that the other node has, as far as known; guarded by documents.mu
+	n      *Node
+	link   *link
+	theirs map[string]int64 // versions that the other node has, as far as known; guarded by documents.mu
 
 	isWithSlave bool // set before documents.enlist
 
@@ -49,7 +46,7 @@ type exchange struct {
 	isAssembling, isSettled atomic.Bool
 
 	// The sending goroutine owns these.
-	paced    bool  // both ends acknowledge frames
+	paced    bool  // both ends acknowledge frames, as they do with run
 	reported int64 // handled, in the last acknowledgement
 
 	// The receiving goroutine owns these.
@@ -87,7 +84,7 @@ func (x *exchange) isPending() bool {
 // run sends documents until ctx or the connection ends. The receiving goroutine gets the same error.
 func (x *exchange) run(ctx context.Context) {
 	docs := &x.n.documents
-	x.paced = x.version >= partsVersion
+	x.paced = true
 	defer docs.setRunning(x, false)
 	for x.sendNewer(ctx) == nil && x.await(ctx, func() bool { return len(docs.newer(x.theirs)) > 0 }) == nil {
 	}
@@ -110,7 +107,7 @@ func (x *exchange) send() error {
 // sendNewer sends the documents that the other node may lack.
 func (x *exchange) sendNewer(ctx context.Context) error {
 	for _, d := range x.n.documents.newer(x.theirs) {
-		if x.version >= partsVersion && len(d.Data) > partSize {
+		if len(d.Data) > partSize {
 			if err := x.sendParts(ctx, d); err != nil {
 				return err
 			}
@@ -122,18 +119,11 @@ func (x *exchange) sendNewer(ctx context.Context) error {
 // sendWhole sends the documents that the other node may lack, and that are not sent in parts.
 func (x *exchange) sendWhole(ctx context.Context) error {
 	for _, d := range x.n.documents.newer(x.theirs) {
-		if x.version >= partsVersion && len(d.Data) > partSize {
+		if len(d.Data) > partSize {
 			continue
 		}
-		var frame []byte
-		var err error
-		if len(d.Data) <= maxFrame {
-			frame, err = encode(kindDocument, d)
-		}
-		if err == nil && (frame == nil || len(frame) > maxFrame) { // the other node would end every connection
-			x.n.o.Logger.Error("a document is too large for a node of an earlier release: upgrade it",
-				"name", d.Name, "bytes", len(d.Data), "address", x.link.conn.RemoteAddr())
-		} else if err == nil {
+		frame, err := encode(kindDocument, d)
+		if err == nil {
 			err = x.sendFrame(ctx, frame)
 		}
 		if err != nil {

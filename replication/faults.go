@@ -214,7 +214,7 @@ func (n *Node) missingSlaves() map[string]error {
 // isLastingRefusal reports whether one of two running nodes has refused the other, and not just for its present role.
 func isLastingRefusal(err error) bool {
 	if r := (*refusal)(nil); errors.As(err, &r) {
-		return r.Report == nil && r.Epoch == nil && r.Master == nil && !r.Self
+		return r.Report == nil && !r.Self
 	}
 	return errors.Is(err, ErrRefused) || errors.Is(err, ErrDiverged)
 }

@@ -20,9 +20,9 @@ type feed struct {
 
 	// The receiver verifies all records, and connects again if one is corrupt. So the sender verifies only its first
 	// block, blocks whose sizes do not add up or with listed corruption, and all blocks once it is wary.
-	isWary   bool
-	mayTrust bool // the next block
-	version  int  // of the protocol
+	isWary       bool
+	mayTrust     bool // the next block
+	sendsCorrupt bool // the protocol has frames for corrupt records, unlike RocketMQ's
 }
 
 func newFeed(n *Node, l *link, head int, from int64) *feed {
@@ -32,7 +32,7 @@ func newFeed(n *Node, l *link, head int, from int64) *feed {
 // newFeed returns a feed for the other node. A copy that completes a log must not fail at the first attempt.
 func (s *server) newFeed(from int64) *feed {
 	f := newFeed(s.n, s.link, headSize+logHeadSize, from)
-	f.version, f.isWary = s.version, s.them.Purpose != toFollow
+	f.sendsCorrupt, f.isWary = true, s.them.Purpose != toFollow
 	return f
 }
 
@@ -101,7 +101,7 @@ func (f *feed) block(ctx context.Context, to int64, ends commitlog.Ends) error {
 		case found == nil:
 		case found.From > f.next:
 			to = found.From
-		case f.version >= repairVersion:
+		case f.sendsCorrupt:
 			return f.sendCorrupt(ctx, *found, ends.Visible)
 		default:
 			f.rest = found.Size() // the other node refuses these bytes, unless they pass its checks

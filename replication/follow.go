@@ -89,7 +89,7 @@ func (n *Node) followMaster(ctx context.Context, named string) {
 			n.counters.broken.Add(1)
 		}
 		// It has connected, and was refused for another reason than a change of roles.
-		isRefused := p != last && time.Since(began) < time.Second && refused.Report == nil && refused.Epoch == nil
+		isRefused := p != last && time.Since(began) < time.Second && refused.Report == nil
 		if n.log.Ends().Written > had || p != last && p.placed.Load() && time.Since(began) >= time.Second {
 			wait = minRetry
 		}
@@ -152,9 +152,6 @@ func (n *Node) hearRefusal(ctx context.Context, address string, r *refusal) erro
 	}
 	report := r.Report
 	if report == nil {
-		report = n.legacySlave(address, r)
-	}
-	if report == nil {
 		return nil
 	}
 	if err := checkReport(report); err != nil {
@@ -189,7 +186,7 @@ func (n *Node) attach(ctx context.Context, l *link) error {
 	if n.o.Protocol == RocketMQ {
 		return n.followRocketMQ(ctx, l)
 	}
-	_, err := n.copyFrom(ctx, l, toFollow, wantsMissing)
+	_, err := n.copyFrom(ctx, l, toFollow, wantsNothing)
 	return err
 }
 

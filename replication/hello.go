@@ -14,15 +14,14 @@ type purpose string
 const (
 	toFollow   purpose = ""         // to be a slave
 	toComplete purpose = "complete" // a master that starts, or a slave that is promoted: the messages that it lacks
-	toReplace  purpose = "replace"  // a promoted slave of release 0.2: the former master becomes its slave
 	toSupply   purpose = "supply"   // a slave: to answer the fetches of its master
 )
 
-// want narrows toComplete. Release 0.2 ignores it, and sends the part of its log that it finds missing.
+// want narrows toComplete.
 type want string
 
 const (
-	wantsMissing   want = ""
+	wantsNothing   want = ""          // for the other purposes
 	wantsReport    want = "report"    // only the welcome, which a master sends, too
 	wantsDocuments want = "documents" // and nothing of the log
 	wantsLog       want = "log"       // whichever of the two logs has the newer epoch
@@ -30,7 +29,9 @@ const (
 
 // hello is the first frame of a node that connects.
 type hello struct {
-	Version     int     `json:"version"`
+	versions
+	abilities
+
 	Purpose     purpose `json:"purpose,omitempty"`
 	Cluster     string  `json:"cluster"`
 	Name        string  `json:"name"`
@@ -42,37 +43,24 @@ type hello struct {
 	End         int64   `json:"end"`
 	Epochs      epochs  `json:"epochs"`
 
-	Newest int       `json:"newestVersion,omitempty"` // with Version, see versions
-	Tail   *logRange `json:"tail,omitempty"`          // see Node.tail
+	Tail *logRange `json:"tail,omitempty"` // see Node.tail
 
-	// Release 0.2 sends none of these.
 	Wants     want          `json:"wants,omitempty"`
 	DeadAfter time.Duration `json:"deadAfter,omitempty"`
 	Report    *core.Report  `json:"report,omitempty"` // without its epochs, which are above
 
 	Full bool `json:"full,omitempty"` // its store lacks space: see full.go
 	// Paused is set if its last connection has ended for lack of space, and it still supplies records: see full.go.
-	// Releases up to 0.6 do not send it, and ignore it.
 	Paused bool `json:"paused,omitempty"`
-	// Clears is set by nodes that can start over although they have deleted the place where the logs part. Releases up
-	// to 0.4 cannot.
-	Clears bool `json:"clears,omitempty"`
 
-	// Acks is its Options.ExpectedAcks. Releases up to 0.4 send none.
+	// Acks is its Options.ExpectedAcks.
 	Acks int `json:"acks,omitempty"`
 
-	// Adopts is set by nodes that apply deletion records, and take tombstones before the welcome: see tombstones.go.
-	// Releases up to 0.5 do neither.
-	Adopts bool `json:"adopts,omitempty"`
-
-	// KnowsArchives is set by all releases after 0.5: see archive.go.
-	KnowsArchives bool `json:"knowsArchives,omitempty"`
-
-	// Demand is what its limits keep if it starts over. Releases up to 0.5 send none, and ignore it.
+	// Demand is what its limits keep if it starts over.
 	Demand retention.Demand `json:"demand,omitzero"`
 
 	Ticket string `json:"ticket,omitempty"` // with toSupply: that of its welcome
-	// Reads is, with toSupply, the number of requests that may be open. Release 0.5 sends none, and allows minReads.
+	// Reads is, with toSupply, the number of requests that may be open.
 	Reads int `json:"reads,omitempty"`
 }
 
@@ -84,11 +72,8 @@ func (h *hello) history() *core.History {
 // refusal is the reason why a node ends a connection.
 type refusal struct {
 	Reason string `json:"reason"`
-	// Master is the last epoch of a node that refuses because it is the master.
-	Master *core.Epoch `json:"master,omitempty"`
-	// Follows is the address of the master of a node that refuses because it is a slave, and Epoch its last epoch.
-	Follows string      `json:"follows,omitempty"`
-	Epoch   *core.Epoch `json:"epoch,omitempty"`
+	// Follows is the address of the master of a node that refuses because it is a slave.
+	Follows string `json:"follows,omitempty"`
 	// Copied: the other store has the identity of the node that refuses or of a slave, because its files were copied.
 	Copied bool `json:"copied,omitempty"`
 	// Self: the node has connected to itself.
@@ -122,14 +107,13 @@ type welcome struct {
 	Version int       `json:"version,omitempty"` // of the protocol from here on
 	Tail    *logRange `json:"tail,omitempty"`    // for a node that completes its log: see Node.tail
 
-	// Release 0.2 sends none of these.
 	DeadAfter time.Duration `json:"deadAfter,omitempty"`
 	Promise   time.Duration `json:"promise,omitempty"` // see core.Quorum
 	Term      core.Term     `json:"term,omitzero"`
 	Policy    core.Policy   `json:"policy,omitzero"`
 	Report    *core.Report  `json:"report,omitempty"` // for a node that is not a slave
 
-	Removals core.Removals `json:"removals,omitzero"` // releases up to 0.5 send none
+	Removals core.Removals `json:"removals,omitzero"`
 
 	KeepPoint int64 `json:"floor,omitempty"` // of the journal, for a full slave: see full.go
 	// Ticket asks a slave for a second connection, on which the master fetches records: see supply.go.
@@ -138,14 +122,14 @@ type welcome struct {
 	TombstonesFrom *int64 `json:"tombstonesFrom,omitempty"`
 	// Awaited is the physical offset from which on a master keeps its log for absent slaves; nil: it awaits none.
 	Awaited *int64 `json:"awaited,omitempty"`
-	// Extent describes the log to a node that starts over: see startover.go. Releases up to 0.5 send none.
+	// Extent describes the log to a node that starts over: see startover.go.
 	Extent retention.Extent `json:"extent,omitzero"`
 	// Archive is the head of the archive, for a node that is full or lacks the log with its record.
 	Archive archived.Head `json:"archive,omitzero"`
-	// KnowsArchives is as in the hello.
+	// KnowsArchives is as in the hello: see old_peer.go.
 	KnowsArchives bool `json:"knowsArchives,omitempty"`
 	// Origin is the branch of the archive in which the log continues, if it is a copy. WritesArchive is set if the log
-	// has an archive, and needs no new branch there. Releases up to 0.6 send neither.
+	// has an archive, and needs no new branch there.
 	Origin        archived.Origin `json:"origin,omitzero"`
 	WritesArchive bool            `json:"writesArchive,omitempty"`
 }

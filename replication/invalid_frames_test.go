@@ -35,7 +35,7 @@ func sayHello(t *testing.T, n *Node, change func(*hello)) (l *link, nonce []byte
 	l, result = client(t, func(c net.Conn) error { return n.serve(n.ctx, c) })
 	nonce, err = n.greet(l)
 	storetest.Must(t, err)
-	h := hello{Version: wireVersion, Newest: newestVersion, Cluster: "default", Name: "slave", Process: "first"}
+	h := hello{versions: spoken, abilities: allAbilities, Cluster: "default", Name: "slave", Process: "first"}
 	change(&h)
 	storetest.Must(t, l.sendJSON(kindHello, h))
 	for {
@@ -46,6 +46,12 @@ func sayHello(t *testing.T, n *Node, change func(*hello)) (l *link, nonce []byte
 			return l, nonce, result, l.refusal(b)
 		}
 	}
+}
+
+// ofMaster completes the welcome of a master.
+func ofMaster(w welcome) welcome {
+	w.Name, w.SegmentSize, w.Version, w.KnowsArchives = "master", 4096, wireVersion, true
+	return w
 }
 
 // proveEmptyLog sends the proof of a slave without records.
@@ -70,6 +76,7 @@ func TestMasterRefusesInvalidHello(t *testing.T) {
 			"its segments have":      func(h *hello) { h.SegmentSize = 8192 },
 			"begins at 9 and ends":   func(h *hello) { h.Min = 9 },
 			"unknown purpose":        func(h *hello) { h.Purpose = "other" },
+			`"" with the purpose`:    func(h *hello) { h.Purpose = toComplete },
 			"with the purpose":       func(h *hello) { h.Wants = wantsLog },
 		} {
 			if _, _, _, err := sayHello(t, n, change); err == nil || !strings.Contains(err.Error(), reason) {
@@ -209,17 +216,13 @@ func connectSlave(t *testing.T, store *warmlog.Store) (*Node, *link, <-chan erro
 	return n, l, result
 }
 
-// A master of version 4 sends no numbering, so the log of the slave begins only with the first record.
 func TestEmptySlaveAcknowledgesWhereItsMasterBegins(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const from = 3 * 4096
 		_, l, _ := connectEmptySlave(t)
-		_, err := l.expect(kindHello)
-		storetest.Must(t, err)
-		w := welcome{Name: "master", SegmentSize: 4096, StartOver: true, From: from, End: from}
-		storetest.Must(t, l.sendJSON(kindWelcome, w))
-		_, err = l.expect(kindProof)
+		welcomeWithNumbering(t, l, welcome{StartOver: true, From: from, End: from}, numbering{At: from})
+		_, err := l.expect(kindProof)
 		storetest.Must(t, err)
 		b, err := l.expect(kindAck)
 		storetest.Must(t, err)
@@ -239,7 +242,7 @@ func TestSlaveShowsWhatTheWatermarkOfEachFrameAllows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, l, _ := connectEmptySlave(t)
 		discardFrames(l)
-		storetest.Must(t, l.sendJSON(kindWelcome, welcome{Name: "master", SegmentSize: 4096, StartOver: true}))
+		storetest.Must(t, l.sendJSON(kindWelcome, ofMaster(welcome{StartOver: true})))
 		for off, end := int64(0), int64(len(log)); off < end; {
 			size, _ := message.Size(log[off:])
 			next, visible := off+int64(size), off
@@ -266,7 +269,7 @@ func TestSlaveEndsTheConnectionAtAnInvalidFrame(t *testing.T) {
 	valid, corrupt := logFrame(0, end, records), append([]byte(nil), records...)
 	corrupt[90]++ // in the first body
 
-	w := welcome{Name: "master", SegmentSize: 4096, StartOver: true, End: end}
+	w := ofMaster(welcome{StartOver: true, End: end})
 	welcomed, otherSegments, hugeTerm := jsonFrame(t, kindWelcome, w), w, w
 	otherSegments.SegmentSize, hugeTerm.Term = 8192, core.Term{Number: 1<<62 + 1}
 	deletion := jsonFrame(t, kindDeletions, []warmlog.Deletion{{Topic: "orders", QueueID: -1}})

@@ -148,6 +148,9 @@ func (l *link) refusal(b []byte) error {
 	if err != nil {
 		return err
 	}
+	if r.isOfVersion4() {
+		r.Reason = errTooOld.Error()
+	}
 	return fmt.Errorf("refused by %s: %w", l.peer.address, &r)
 }
 
@@ -188,7 +191,7 @@ func (l *link) awaitedFrame(off int64) []byte {
 	return seal(binary.BigEndian.AppendUint64(l.waitFrame(), uint64(off)), kindWait)
 }
 
-// receiveWait handles the content of such frames. That of release 0.2 has none.
+// receiveWait handles the content of such frames.
 func (l *link) receiveWait(b []byte) {
 	switch len(b) {
 	case 8:

@@ -7,6 +7,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
@@ -48,6 +49,7 @@ type Node struct {
 	counters  counters
 	ended     causes // of accepted connections
 	offers    offers
+	oldPeers  oldPeers
 	documents documents
 	repairs   *repairs
 
@@ -162,6 +164,7 @@ func newNode(store *warmlog.Store, o Options, state *stateFile) *Node {
 	n.parts = parts.Of(store)
 	n.repairs, n.faults = newRepairs(n), fault.NewList(o.Logger)
 	n.faults.IsOver = n.isFaultOver
+	n.oldPeers.limit, n.oldPeers.seen = o.MaxLinks, map[string]time.Time{}
 	n.probing = make(chan struct{}, maxProbes)
 	n.closeOnce = sync.OnceValue(n.close)
 	n.ctx, n.stop = context.WithCancel(context.Background())

@@ -11,11 +11,9 @@ import (
 
 // A log that begins above 0 cannot tell where a queue without a record in it continues. So a node that copies such a
 // log asks for the numbering of the queues after the welcome, and adopts it before its first acknowledgement. It asks
-// at each connection until its store has one. That covers a crash, and a copy that an earlier release has made.
+// at each connection until its store has one. That covers a crash, and a copy that was made without it.
 
 const (
-	// numberingVersion is the first version of the protocol with kindNumbering.
-	numberingVersion = 5
 	// numberingRows is the number of queues in a frame.
 	numberingRows = 256
 	// A queue counts with its topic and numberingRowSize bytes. maxNumbering is enough for three million queues.
@@ -86,7 +84,7 @@ func (c *copier) welcomed(ctx context.Context, w *welcome) error {
 	}
 	c.compareTombstones(w)
 	isNumbered := begin == 0 || !w.StartOver && c.n.log.IsNumbered()
-	if c.version < numberingVersion || isNumbered && !c.restoresQueues(w) { // a deleted queue has lost its numbering
+	if isNumbered && !c.restoresQueues(w) { // a deleted queue has lost its numbering
 		return c.begin(ctx, w)
 	}
 	c.numbering = &awaitedNumbering{welcome: *w}

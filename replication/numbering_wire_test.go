@@ -23,8 +23,7 @@ func welcomeWithNumbering(t *testing.T, l *link, w welcome, answer numbering) {
 	t.Helper()
 	_, err := l.expect(kindHello)
 	storetest.Must(t, err)
-	w.Name, w.SegmentSize, w.Version = "master", 4096, numberingVersion
-	storetest.Must(t, l.sendJSON(kindWelcome, w))
+	storetest.Must(t, l.sendJSON(kindWelcome, ofMaster(w)))
 	_, err = l.expect(kindNumbering)
 	storetest.Must(t, err)
 	storetest.Must(t, l.sendJSON(kindNumbering, answer))
@@ -102,7 +101,7 @@ func TestMasterSendsNoNumberingBeforeItsWelcome(t *testing.T) {
 		_, err := n.greet(l)
 		storetest.Must(t, err)
 		discardFrames(l)
-		h := hello{Version: wireVersion, Newest: newestVersion, Cluster: "default", Name: "slave"}
+		h := hello{versions: spoken, abilities: allAbilities, Cluster: "default", Name: "slave"}
 		storetest.Must(t, l.sendJSON(kindHello, h))
 		storetest.Must(t, l.sendJSON(kindNumbering, numbering{}))
 		if err := waitfor.Receive(t, "the end of the connection", result); !errors.Is(err, ErrWire) {

@@ -2,7 +2,6 @@ package replication
 
 import (
 	"errors"
-	"fmt"
 
 	"github.com/warmlog/warmlog/internal/files/archived"
 	"github.com/warmlog/warmlog/replication/internal/core"
@@ -25,8 +24,7 @@ func (n *Node) place(h *hello) (welcome, error) {
 	}
 	var last int64 // of the part that both logs have
 	var err error
-	lacksNothing := h.Purpose == toComplete && h.Wants == wantsMissing && !ours.IsNeededBy(h.history())
-	if h.Wants == wantsDocuments || lacksNothing {
+	if h.Wants == wantsDocuments {
 		w.Epochs, w.From, w.Shared, w.End = h.Epochs, h.End, h.End, h.End // further records are of an abandoned epoch
 		w.Archive = archived.Head{}
 		last = max(ends.Min, min(es.Shared(h.Epochs, h.End), ends.Written))
@@ -37,10 +35,6 @@ func (n *Node) place(h *hello) (welcome, error) {
 		}
 		if w.Shared, w.StartOver, err = place(h.history()); err != nil {
 			return w, err
-		}
-		if isAllAbandoned := w.Shared < h.Min && h.Min < h.End; isAllAbandoned && !h.Clears {
-			return w, fmt.Errorf("its log begins at %d, but differs from this one above %d: "+
-				"upgrade it, and it starts over", h.Min, w.Shared)
 		}
 		if w.StartOver {
 			n.placeAnew(h, &w)

@@ -61,38 +61,29 @@ func TestSlaveReturnsFromRocketMQsProtocol(t *testing.T) {
 	wantNoQuarantine(t, slave)
 }
 
-// RocketMQ's protocol transfers no tombstones, but the records. For a slave that cannot read those, the master
-// repeats the log from the first deletion on.
+// RocketMQ's protocol transfers no tombstones, but the records.
 func TestReturningSlaveHasTheDeletions(t *testing.T) {
-	for name, adopts := range map[string]bool{"this release": true, "release 0.5": false} {
-		t.Run(name, inBubble(func(t *testing.T) {
-			master, slave := followedByRocketMQ(t)
-			must(t, master.store.DeleteQueue(t.Context(), "orders", 1))
-			must(t, master.store.DeleteQueue(t.Context(), "orders", 2))
-			storetest.Append(t, master.store, "other", 0, 0, 5)
-			storetest.Append(t, master.store, "orders", 1, 0, 2)
-			follows(t, slave, master)
-			slave.stop()
-			storetest.Append(t, master.store, "orders", 1, 2, 1)
+	bubble(t, func(t *testing.T) {
+		master, slave := followedByRocketMQ(t)
+		must(t, master.store.DeleteQueue(t.Context(), "orders", 1))
+		must(t, master.store.DeleteQueue(t.Context(), "orders", 2))
+		storetest.Append(t, master.store, "other", 0, 0, 5)
+		storetest.Append(t, master.store, "orders", 1, 0, 2)
+		follows(t, slave, master)
+		slave.stop()
+		storetest.Append(t, master.store, "orders", 1, 2, 1)
 
-			o := slaveOf(master, "slave")
-			if !adopts {
-				o = through(newProxy(t, master.node.Address().String(), always(faults{up: withoutAdopts})), "slave")
-			}
-			slave = startOn(t, slave.dir, openWith(t, slave.dir, storeOptions), o)
-			follows(t, slave, master)
-			storetest.Whole(t, slave.store, "orders", 0, 200)
-			storetest.Whole(t, slave.store, "orders", 1, 3)
-			storetest.Whole(t, slave.store, "orders", 2, 0)
-			storetest.Whole(t, slave.store, "other", 0, 5)
-			if got, want := slave.store.Deletions(), master.store.Deletions(); !slices.Equal(got, want) {
-				t.Errorf("the slave has the deletions %v, want %v", got, want)
-			}
-			if adopts {
-				wantNoQuarantine(t, slave)
-			}
-		}))
-	}
+		slave = startOn(t, slave.dir, openWith(t, slave.dir, storeOptions), slaveOf(master, "slave"))
+		follows(t, slave, master)
+		storetest.Whole(t, slave.store, "orders", 0, 200)
+		storetest.Whole(t, slave.store, "orders", 1, 3)
+		storetest.Whole(t, slave.store, "orders", 2, 0)
+		storetest.Whole(t, slave.store, "other", 0, 5)
+		if got, want := slave.store.Deletions(), master.store.Deletions(); !slices.Equal(got, want) {
+			t.Errorf("the slave has the deletions %v, want %v", got, want)
+		}
+		wantNoQuarantine(t, slave)
+	})
 }
 
 // The epochs of such a slave are newer than the master's. A starting master must not take its own further messages for

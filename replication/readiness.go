@@ -105,12 +105,10 @@ func (n *Node) checkWithMaster(ctx context.Context) error {
 	if joined == nil {
 		return errors.New("this slave is connecting to its master")
 	}
-	theirs, err := n.askOnce(ctx, p.name, &ours)
+	theirs, err := n.askOnce(ctx, p.name)
 	switch {
 	case err != nil:
 		return fmt.Errorf("the master at %q does not answer: %w", p.name, cmp.Or(ctx.Err(), err))
-	case theirs.Legacy: // a master of release 0.2 does not report its log
-		return nil
 	case theirs.Role != core.Leader || !theirs.Log.Epochs.Last().Is(ours.Log.Epochs.Last()):
 		return fmt.Errorf("the master at %q has ended the epoch that this slave follows", p.name)
 	case slices.Contains(theirs.Lagging, n.o.Name):

@@ -17,7 +17,7 @@ import (
 //
 // Remove first waits until as many other slaves as a message needs have the whole log, so that no confirmed message
 // depends on the node. It returns when the connected slaves have saved the removal. The others learn of it from any
-// node that they reach. It outlasts restarts and fail-overs, except one to a master of release 0.5.
+// node that they reach. It outlasts restarts and fail-overs.
 //
 // The error is [ErrNotRemovable] at a slave, for a node that is connected or unknown, and while too few other slaves
 // are connected. After any other error the removal may have taken effect. The call is safe to repeat.

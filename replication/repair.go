@@ -11,9 +11,6 @@ import (
 	"github.com/warmlog/warmlog/internal/store/repair"
 )
 
-// repairVersion is the first version of the protocol with frames for corrupt records.
-const repairVersion = 5
-
 // reviewInterval is the interval at which a node looks for work while its log has corrupt ranges.
 const reviewInterval = time.Second
 
@@ -97,12 +94,6 @@ func (r *repairs) remove(d *donor) {
 	defer r.mu.Unlock()
 	r.donors = slices.DeleteFunc(r.donors, func(other *donor) bool { return other == d })
 	d.disconnect()
-}
-
-// addUnable declares that a node of release 0.2 is connected until ctx ends. It cannot be asked, so no reader must wait
-// for its answer.
-func (r *repairs) addUnable(ctx context.Context, name string) {
-	context.AfterFunc(ctx, r.store.Exempt(name))
 }
 
 func (r *repairs) wake() { signal(r.again) }

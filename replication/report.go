@@ -15,15 +15,7 @@ import (
 func (n *Node) ask(address string, survey int) core.Answered {
 	ctx, cancel := context.WithTimeout(n.ctx, n.o.DeadAfter)
 	defer cancel()
-	ours := n.driver.view().report
-	report, err := n.askOnce(ctx, address, &ours)
-	if err == nil && report.Legacy && n.mustReplace(&ours, &report) {
-		if err = n.replace(ctx, address); err == nil {
-			report, err = n.askOnce(ctx, address, &ours)
-		} else if newer := (*refusal)(nil); errors.As(err, &newer) && newer.Master != nil {
-			report, err = n.legacyMaster(address, newer.Master, &ours), nil
-		}
-	}
+	report, err := n.askOnce(ctx, address)
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		err = fmt.Errorf("%w: %w", core.ErrDown, err)
@@ -38,29 +30,28 @@ func (n *Node) ask(address string, survey int) core.Answered {
 	return core.Answered{Address: address, Survey: survey, Report: report, Err: err}
 }
 
-// askOnce asks over one connection. ours is not newer than the report that it sends.
-func (n *Node) askOnce(ctx context.Context, address string, ours *core.Report) (report core.Report, err error) {
+// askOnce asks over one connection.
+func (n *Node) askOnce(ctx context.Context, address string) (report core.Report, err error) {
+	ours := n.driver.view().report // not newer than the report that is sent
 	err = n.connect(ctx, address, func(_ context.Context, l *link) error {
-		if _, err := n.introduceWanting(l, toComplete, wantsReport); err != nil {
+		if _, err := n.introduce(l, toComplete, wantsReport); err != nil {
 			return err
 		}
 		w, err := l.expectWelcome()
-		if err != nil {
+		switch {
+		case err != nil:
 			return err
+		case !w.KnowsArchives && n.oldPeers.has(w.Name):
+			return refusedHere(errTooOld)
+		case w.Report == nil:
+			return fmt.Errorf("%w: a welcome without a report", ErrWire)
 		}
 		theirs, err := l.reportIn(w.Report)
-		if report = legacyReport(address, &w, ours); theirs != nil {
-			report = *theirs
-		}
+		report = *theirs
 		return err
 	})
-	refused := &refusal{}
-	switch {
-	case !errors.As(err, &refused):
-	case refused.Self:
-		return *ours, nil
-	case refused.Master != nil:
-		return n.legacyMaster(address, refused.Master, ours), nil
+	if refused := (*refusal)(nil); errors.As(err, &refused) && refused.Self {
+		return ours, nil
 	}
 	return report, err
 }
@@ -94,7 +85,7 @@ func (l *link) reportIn(r *core.Report) (*core.Report, error) {
 // report returns the report of the node that has connected.
 func (s *server) report() (core.Report, error) {
 	h := &s.them
-	r := core.Report{Legacy: true}
+	var r core.Report
 	if h.Report != nil {
 		r = *h.Report
 	}

@@ -164,7 +164,7 @@ const awaitedInterval = time.Second
 
 // announceAwaited sends each new result of slowestAbsentSlave to a slave, until ctx ends. A connected slave counts,
 // too, while it is an interval behind: it may hang, and still be promoted. The offset is the second field of a frame
-// of kind kindWait. Releases up to 0.5 ignore such a frame.
+// of kind kindWait.
 func (s *server) announceAwaited(ctx context.Context, inWelcome *int64) {
 	sent := int64(math.MaxInt64)
 	if inWelcome != nil {

@@ -54,7 +54,7 @@ func (n *Node) followRocketMQ(ctx context.Context, l *link) error {
 		return ends.Failed
 	}
 	if n.hasArchive() {
-		return fmt.Errorf("%w by this node: %w", ErrRefused, errArchiveProtocol)
+		return refusedHere(errArchiveProtocol)
 	}
 	if err := layout.RecordRocketMQMaster(n.parts.Paths); err != nil { // a broker imports its timers later
 		return err

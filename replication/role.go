@@ -88,17 +88,16 @@ func (n *Node) during(master bool, serve func(ctx context.Context) error) error 
 // wrongRole returns the refusal of a connection that needs another role.
 func (n *Node) wrongRole(r *role) error {
 	report := n.driver.view().report
-	last := n.state.get().Epochs.Last()
 	switch {
 	case r == nil || r.ctx.Err() != nil:
 		return &refusal{Reason: errRoleEnds.Error(), Report: &report}
 	case r.leads:
-		return &refusal{Reason: "this node is the master", Master: &last, Report: &report}
+		return &refusal{Reason: "this node is the master", Report: &report}
 	}
 	master := n.masterAddresses(r.master)[0]
 	reason := "this node is a slave of " + master
 	if master == "" {
 		reason = "this node is a slave, and knows no master"
 	}
-	return &refusal{Reason: reason, Follows: master, Epoch: &last, Report: &report}
+	return &refusal{Reason: reason, Follows: master, Report: &report}
 }

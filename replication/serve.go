@@ -31,7 +31,6 @@ type server struct {
 	flight flight          // of the stream
 	term   context.Context // ends with the role of the master; set only for a slave
 
-	version  int  // of the protocol
 	numbered bool // the other node has asked for the numbering; only receive uses it
 }
 
@@ -49,8 +48,7 @@ func (n *Node) serveWarmlog(l *link) error {
 	if err != nil {
 		return err
 	}
-	version, err := negotiate(spoken, offered)
-	if err != nil {
+	if err := checkVersions(offered); err != nil {
 		return n.refuse(l, err)
 	}
 	them, err := decode[hello](kindHello, b)
@@ -81,8 +79,7 @@ func (n *Node) serveWarmlog(l *link) error {
 		p.serves = net.JoinHostPort(cmp.Or(host, p.host()), port)
 	}
 	l.peer = p
-	s := &server{n: n, link: l, peer: p, them: them, nonce: nonce, docs: newExchange(n, l), version: version}
-	s.docs.version = version
+	s := &server{n: n, link: l, peer: p, them: them, nonce: nonce, docs: newExchange(n, l)}
 	s.donor = newDonor(n, l)
 	l.beatWithin(them.DeadAfter)
 	err = s.serve()
@@ -96,9 +93,6 @@ func (n *Node) serveWarmlog(l *link) error {
 func (s *server) serve() error {
 	n := s.n
 	report, err := s.report()
-	if err == nil && s.them.Purpose == toReplace {
-		report, err = n.legacyPromotion(report)
-	}
 	if err != nil {
 		return err
 	}
@@ -107,11 +101,11 @@ func (s *server) serve() error {
 	defer cancel()
 	failed := n.driver.step(ctx, core.Heard{Report: report})
 	switch {
-	case failed != nil && (ctx.Err() != nil || report.Legacy): // other nodes see the failure in the report
+	case failed != nil && ctx.Err() != nil: // other nodes see the failure in the report
 		return failed
-	case s.them.Purpose == toReplace || s.them.Wants == wantsReport:
+	case s.them.Wants == wantsReport:
 		ours := n.driver.view().report
-		w := welcome{Name: n.o.Name, End: ours.Log.End, Version: s.version, Report: &ours}
+		w := welcome{Name: n.o.Name, End: ours.Log.End, Version: wireVersion, KnowsArchives: true, Report: &ours}
 		return s.link.sendJSON(kindWelcome, w)
 	case s.them.Purpose == toFollow:
 		return n.during(true, s.serveSlave)
@@ -139,12 +133,15 @@ func (n *Node) check(h *hello) error {
 		return fmt.Errorf("its segments have %d bytes, this node's %d", h.SegmentSize, n.store.SegmentSize())
 	case h.Min < 0 || h.End < h.Min:
 		return fmt.Errorf("its log begins at %d and ends at %d", h.Min, h.End)
-	case h.Purpose != toFollow && h.Purpose != toComplete && h.Purpose != toReplace:
+	}
+	if err := n.oldPeers.check(h.Name, h.KnowsArchives); err != nil {
+		return err // before its report, with which a promotion would depose this master
+	}
+	switch {
+	case h.Purpose != toFollow && h.Purpose != toComplete:
 		return fmt.Errorf("unknown purpose %q", h.Purpose)
-	case h.Wants != wantsMissing && h.Purpose != toComplete:
+	case (h.Wants == wantsNothing) != (h.Purpose == toFollow):
 		return fmt.Errorf("it wants %.20q with the purpose %q", h.Wants, h.Purpose)
-	case !h.KnowsArchives && n.hasArchive() && h.Epochs.Last().Number <= n.state.get().Epochs.Last().Number:
-		return errArchiveRelease // before its report, with which a promotion would depose this master
 	}
 	return nil
 }
@@ -163,9 +160,6 @@ func (n *Node) refuse(l *link, reason error) error {
 
 // serveSlave serves a slave until the connection or ctx ends.
 func (s *server) serveSlave(ctx context.Context) (err error) {
-	if !s.them.KnowsArchives && s.n.parts.Archive.IsUsed() {
-		return s.n.refuse(s.link, errArchiveRelease)
-	}
 	s.term = ctx
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -227,9 +221,6 @@ func (s *server) admit(ctx context.Context) error {
 // serveMissing sends a node the documents, and the part of the log that it lacks. A heartbeat of the log ends the copy,
 // and the node ends the connection.
 func (s *server) serveMissing(ctx context.Context) error {
-	if !s.them.KnowsArchives && s.n.hasArchive() {
-		return s.n.refuse(s.link, errArchiveRelease)
-	}
 	return s.link.duplex(ctx, s.receive, func(ctx context.Context) error {
 		s.link.work.Go(func() { s.link.sendHeartbeats(ctx, s.heartbeat) })
 		w, err := s.place(ctx)
@@ -270,7 +261,7 @@ func (s *server) place(ctx context.Context) (welcome, error) {
 	if err := s.sendTombstones(&w); err != nil {
 		return w, err
 	}
-	w.Version, w.Promise = s.version, time.Duration(s.peer.promise.Load())
+	w.Version, w.Promise = wireVersion, time.Duration(s.peer.promise.Load())
 	w.Ticket = s.issueTicket()
 	if s.them.Purpose != toFollow {
 		w.Report = &s.n.driver.view().report

@@ -31,7 +31,7 @@ type stateFile struct {
 	state   atomic.Pointer[core.State] // never nil; the state is replaced and not changed
 }
 
-// savedState is the content of the file. Earlier releases drop Witness.
+// savedState is the content of the file. It may lack Witness.
 type savedState struct {
 	core.State
 	Witness string `json:"witness,omitempty"`
@@ -74,7 +74,7 @@ func openState(store *warmlog.Store) (*stateFile, error) {
 	return f, nil
 }
 
-// format1State is what release 0.1 records beside the epochs: the slaves that may have more than the disk of
+// format1State is what a store of format 1 has beside the epochs: the slaves that may have more than the disk of
 // this node, because it was not closed. Guests are slaves with RocketMQ's protocol.
 type format1State struct {
 	Members []string `json:"members"`

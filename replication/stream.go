@@ -21,12 +21,8 @@ func (s *server) heartbeat() []byte {
 // stream sends new records, deletions and the high watermark. All records that are written when it begins to send are
 // one group, which the slave acknowledges together. The high watermark travels with them, or alone if there are none.
 func (s *server) stream(ctx context.Context, from int64) error {
-	if s.version >= repairVersion {
-		s.donor.start(ctx)
-		s.awaitRepairs(ctx)
-	} else {
-		s.n.repairs.addUnable(ctx, s.them.Name)
-	}
+	s.donor.start(ctx)
+	s.awaitRepairs(ctx)
 	f := s.newFeed(from)
 	log := s.n.log
 	var sent commitlog.Ends
@@ -163,7 +159,6 @@ func (s *server) receive() error {
 			}
 		case kindWait: // a heartbeat
 		case kindRefuse:
-			s.suspectCompared()
 			return s.link.refusal(b)
 		default:
 			return fmt.Errorf("%w: kind %d from a slave", ErrWire, k)

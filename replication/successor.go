@@ -78,7 +78,7 @@ func (n *Node) hasRunningSlave(ctx context.Context) bool {
 	var found atomic.Bool
 	for _, address := range ours.Slaves {
 		requests.Go(func() {
-			r, err := n.askOnce(ctx, address, &ours)
+			r, err := n.askOnce(ctx, address)
 			if err == nil && r.Member.Name != n.o.Name && !r.Leaving && !r.Stuck && !r.Full {
 				found.Store(true)
 				cancel()

@@ -50,7 +50,7 @@ func (n *Node) serveSupplier(l *link, them *hello) error {
 		return err
 	}
 	n.connections.remove(l.conn) // each slave has one, so they need no limit of their own
-	reads := min(max(them.Reads, minReads), maxReads)
+	reads := min(max(them.Reads, 1), maxReads)
 	s := &supplier{
 		link: l, store: t.store, maxSize: remote.MaxBytes + n.store.SegmentSize(), ended: make(chan struct{}),
 		slots: make(chan struct{}, reads), requests: make(chan read, reads), waiting: map[uint64]chan supplied{},

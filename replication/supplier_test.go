@@ -18,7 +18,7 @@ func offerRecords(t *testing.T, n *Node, text string) (*link, <-chan error) {
 	l, result := client(t, func(c net.Conn) error { return n.serve(n.ctx, c) })
 	_, err := n.greet(l)
 	storetest.Must(t, err)
-	storetest.Must(t, l.sendJSON(kindHello, hello{Version: wireVersion, Purpose: toSupply, Name: "b", Ticket: text}))
+	storetest.Must(t, l.sendJSON(kindHello, hello{versions: spoken, Purpose: toSupply, Name: "b", Ticket: text}))
 	return l, result
 }
 
@@ -89,13 +89,13 @@ func TestMasterOpensNoMoreRequestsThanItsSlaveAllows(t *testing.T) {
 	t.Parallel()
 	type row struct{ announced, open int }
 	storetest.Each(t, map[string]row{
-		"release 0.5": {0, 16}, "negative": {-1, 16}, "more": {100, 100}, "huge": {1 << 30, maxReads},
+		"none": {0, 1}, "negative": {-1, 1}, "more": {100, 100}, "huge": {1 << 30, maxReads},
 	}, func(t *testing.T, r row) {
 		n, _ := masterWithTicket(t)
 		l, _ := client(t, func(c net.Conn) error { return n.serve(n.ctx, c) })
 		_, err := n.greet(l)
 		storetest.Must(t, err)
-		h := hello{Version: wireVersion, Purpose: toSupply, Name: "b", Ticket: "right", Reads: r.announced}
+		h := hello{versions: spoken, Purpose: toSupply, Name: "b", Ticket: "right", Reads: r.announced}
 		storetest.Must(t, l.sendJSON(kindHello, h))
 		_, err = l.expect(kindWait)
 		storetest.Must(t, err)

@@ -22,13 +22,12 @@ import (
 //	kindRead ────────────────────────▶
 //	                                ◀── kindReadHead, and kindReadPart until the records are complete
 //
-// Answers come in any order. A node of release 0.4 neither sends nor uses a ticket. This file has the slave's end, and
-// supplier.go the master's.
+// Answers come in any order. This file has the slave's end, and supplier.go the master's.
 
 const (
 	// maxReads limits the requests that a slave has not answered yet. With 1,000 queues an answer has about 36 KB, so
-	// 80 MB/s need 130 open requests at a round trip of 60 ms (BenchmarkFetch). A slave of release 0.5 allows minReads.
-	minReads, maxReads = 16, 256
+	// 80 MB/s need 130 open requests at a round trip of 60 ms (BenchmarkFetch).
+	maxReads = 256
 	// maxAnswers limits the requests that a slave answers at the same time, and so its memory for them.
 	maxAnswers = 16
 )
@@ -46,7 +45,7 @@ type read struct {
 	Dispatched int64   `json:"dispatched"`
 	MaxBytes   int     `json:"maxBytes"`
 	Rejected   []int64 `json:"rejected,omitempty"`
-	FirstOnly  bool    `json:"firstOnly,omitempty"` // release 0.5 ignores it
+	FirstOnly  bool    `json:"firstOnly,omitempty"`
 	IsRecord   bool    `json:"record,omitempty"`
 }
 
@@ -146,7 +145,7 @@ func (n *Node) supply(ctx context.Context, l *link, ticket string) error {
 		return err
 	}
 	h := hello{
-		Version: spoken.Oldest, Newest: spoken.Newest, Purpose: toSupply, Cluster: n.o.Cluster, Name: n.o.Name,
+		versions: spoken, abilities: allAbilities, Purpose: toSupply, Cluster: n.o.Cluster, Name: n.o.Name,
 		DeadAfter: n.o.DeadAfter, Ticket: ticket, Reads: maxReads,
 	}
 	if err := l.sendJSON(kindHello, h); err != nil {

@@ -33,23 +33,9 @@ func (n *Node) contains(tail *logRange, end int64) bool {
 }
 
 // recognize gives the hello of a slave the epochs of this log, if its own differ although its records are the same.
-//
-// RocketMQ's protocol transfers no tombstones. A slave adopts those that it lacks: see tombstones.go. One of a release
-// up to 0.5 must have a deletion before the records that follow it. So its log counts only up to the first
-// deletion that it may have missed.
+// RocketMQ's protocol transfers no tombstones, so the slave then adopts those that it lacks: see tombstones.go.
 func (n *Node) recognize(h *hello, es epochs) {
-	shared := es.Shared(h.Epochs, h.End)
-	if shared == h.End || !n.contains(h.Tail, h.End) {
-		return
-	}
-	h.Epochs = es
-	if h.Adopts {
-		return
-	}
-	from := max(shared, h.Min, n.log.Ends().Min)
-	for _, d := range n.store.Deletions() {
-		if d.Position >= from {
-			h.End = min(h.End, d.Position)
-		}
+	if es.Shared(h.Epochs, h.End) != h.End && n.contains(h.Tail, h.End) {
+		h.Epochs = es
 	}
 }

@@ -50,7 +50,7 @@ func TestLogInTheEpochOfAnotherNodeHasNoTail(t *testing.T) {
 		storetest.Must(t, err)
 		n, l, _ := connectEmptySlave(t)
 		discardFrames(l)
-		w := welcome{Name: "master", SegmentSize: 4096, Epochs: master.state.get().Epochs, StartOver: true, End: end}
+		w := ofMaster(welcome{Epochs: master.state.get().Epochs, StartOver: true, End: end})
 		storetest.Must(t, l.sendJSON(kindWelcome, w))
 		storetest.Must(t, l.send(logFrame(0, end, records)))
 		waitfor.Equal(t, "the end of the copy", end, func() int64 { return n.log.Ends().Written })

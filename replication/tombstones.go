@@ -2,7 +2,6 @@ package replication
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -12,12 +11,10 @@ import (
 	"github.com/warmlog/warmlog/internal/store/tombstone"
 )
 
-// A deletion is a record, and needs nothing of replication. This file is for earlier releases, and for corrupt records.
+// A deletion is a record, and needs nothing of replication. This file is for the tombstones without a record that a
+// store can have, and for corrupt records. A node gets such a tombstone before the log passes its position.
 //
-// Releases up to 0.5 ignore that record, and their own deletions have none. So such a node gets each tombstone before
-// the log passes its position, and any node gets those without a record in that way.
-//
-// A truncation cannot take those back. The tombstone only moves to the new end of the log, where it still hides older
+// A truncation cannot take it back. The tombstone only moves to the new end of the log, where it still hides older
 // messages. So a node that continues the log of another one gets all tombstones of that node before the welcome. It
 // adopts those that differ before its first acknowledgement: otherwise it could be promoted with a deletion that hides
 // confirmed messages.
@@ -28,11 +25,7 @@ func (n *Node) tombstones() *tombstone.Set { return n.parts.Queues.Tombstones() 
 // sendInAdvance sends the tombstones from a physical offset on that the other node cannot take from the log. It has
 // those of an earlier set, which may be nil.
 func (s *server) sendInAdvance(all, known *tombstone.Set, from int64) error {
-	list := all.Since(known)
-	if s.them.Adopts {
-		list, from = all.Unrecorded(list), max(from, 1)
-	}
-	return s.link.sendDeletions(list, from, never)
+	return s.link.sendDeletions(all.Unrecorded(all.Since(known)), max(from, 1), never)
 }
 
 // sendDeletions sends the tombstones between two physical offsets, including both.
@@ -44,15 +37,12 @@ func (l *link) sendDeletions(list []warmlog.Deletion, from, to int64) error {
 	return l.sendJSON(kindDeletions, list)
 }
 
-// tombstones are those of another node. The JSON is that of the document announcementName.
+// tombstones are those of another node.
 type tombstones struct {
-	Epoch int64 `json:"epoch"`
-	// List is complete between the physical offsets From and To, including both. It may have later ones, too.
-	From int64              `json:"from"`
-	To   int64              `json:"to"`
-	List []warmlog.Deletion `json:"list"`
+	list []warmlog.Deletion
+	from int64 // the physical offset from which on list is complete
 
-	bytes int // of the frames with List
+	bytes int // of the frames with list
 }
 
 // maxTombstones limits the bytes of the frames before a welcome. It is enough for three million queues.
@@ -72,7 +62,7 @@ func (n *Node) limitTombstones() error {
 func (s *server) sendTombstones(w *welcome) error {
 	// A node that only looks for missing records keeps its deletions unless it gets some: it may be their master.
 	continues := s.them.Purpose == toFollow || w.From < w.End
-	if !s.them.Adopts || w.StartOver || !continues {
+	if w.StartOver || !continues {
 		return nil
 	}
 	list := s.n.store.Deletions()
@@ -91,7 +81,7 @@ func (t *tombstones) receive(b []byte) error {
 		return fmt.Errorf("%w: the tombstones have more than %d bytes", ErrWire, maxTombstones)
 	}
 	part, err := decode[[]warmlog.Deletion](kindDeletions, b)
-	t.List = append(t.List, part...)
+	t.list = append(t.list, part...)
 	return err
 }
 
@@ -104,13 +94,13 @@ func (t *tombstones) corrections(own []warmlog.Deletion, oldest, next int64) (li
 	for _, one := range own {
 		positions[consumequeue.Named{Topic: one.Topic, ID: one.QueueID}] = pair{own: min(one.Position, next)}
 	}
-	for _, one := range t.List {
+	for _, one := range t.list {
 		q := consumequeue.Named{Topic: one.Topic, ID: one.QueueID}
 		positions[q] = pair{positions[q].own, one.Position}
 	}
 	for q, p := range positions {
 		highest := max(p.own, p.theirs)
-		isComparable := highest >= max(t.From, oldest) && highest <= t.To // lower ones have expired at one node
+		isComparable := highest >= max(t.from, oldest) // lower ones have expired at one node
 		if isComparable && p.own != p.theirs && p.theirs < next {
 			list = append(list, warmlog.Deletion{Topic: q.Topic, QueueID: q.ID, Position: p.theirs})
 		}
@@ -121,9 +111,9 @@ func (t *tombstones) corrections(own []warmlog.Deletion, oldest, next int64) (li
 // compareTombstones finds the corrections that a welcome requires. It is called again after the truncation, which takes
 // back the deletions with a record.
 func (c *copier) compareTombstones(w *welcome) {
-	c.corrections, c.awaitsAnnouncement = nil, w.TombstonesFrom == nil && !w.StartOver
+	c.corrections = nil
 	if w.TombstonesFrom != nil && !w.StartOver {
-		c.tombstones.From, c.tombstones.To = *w.TombstonesFrom, never
+		c.tombstones.from = *w.TombstonesFrom
 		c.corrections = c.tombstones.corrections(c.n.store.Deletions(), c.n.log.Ends().Min, w.From)
 	}
 }
@@ -164,24 +154,4 @@ func (c *copier) expiredDeletions(ctx context.Context, got *awaitedNumbering) (l
 		}
 	}
 	return list
-}
-
-// announcementName is the document in which a broker announces its tombstones. Masters of releases up to 0.5 send them
-// in no other way.
-const announcementName = "tombstones"
-
-// adoptAnnouncement adopts the tombstones of such a master, if it has announced new ones.
-func (c *copier) adoptAnnouncement(ctx context.Context) error {
-	n := c.n
-	d, _ := n.Document(announcementName)
-	if d.Version == c.announced {
-		return nil
-	}
-	c.announced = d.Version
-	var theirs tombstones
-	if isValid := json.Unmarshal(d.Data, &theirs) == nil; !isValid || theirs.Epoch != n.Epoch() {
-		return nil
-	}
-	ends := n.log.Ends()
-	return n.adoptTombstones(ctx, theirs.corrections(n.store.Deletions(), ends.Min, ends.Written+1))
 }

@@ -10,12 +10,10 @@ import (
 	"github.com/warmlog/warmlog/replication"
 )
 
-func TestTombstonesAreSentOnceAndOnlyToEarlierReleases(t *testing.T) {
-	t.Run("this release", inBubble(func(t *testing.T) { countSentTombstones(t, faults{}, 0) }))
-	t.Run("release 0.5", inBubble(func(t *testing.T) { countSentTombstones(t, faults{up: withoutAdopts}, 1) }))
-}
+func TestTombstonesWithARecordAreNotSent(t *testing.T) { bubble(t, wantNoSentTombstones) }
 
-func countSentTombstones(t *testing.T, path faults, wantForEach int) {
+func wantNoSentTombstones(t *testing.T) {
+	var path faults
 	master := start(t, t.TempDir(), masterOptions(replication.Options{}))
 	var mu sync.Mutex
 	var sent []byte
@@ -40,7 +38,7 @@ func countSentTombstones(t *testing.T, path faults, wantForEach int) {
 	mu.Lock()
 	defer mu.Unlock()
 	n, has := bytes.Count(sent, []byte(`"position"`)), slave.store.Deletions()
-	if n != wantForEach*topics || len(has) != topics {
+	if n != 0 || len(has) != topics {
 		t.Errorf("%d tombstones were sent for %d deletions; the slave has %v", n, topics, has)
 	}
 }

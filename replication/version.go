@@ -1,29 +1,20 @@
 package replication
 
-import (
-	"cmp"
-	"fmt"
-)
+import "fmt"
 
-// Versions of this package's protocol. A node speaks all from the oldest to the newest.
-//
-// Version 1 is that of release 0.1, and version 4 that of 0.2. Version 5 adds the kinds of frames after
-// kindProof. New fields in JSON frames need no new version if a node that ignores them stays correct.
-const (
-	wireVersion   = 4 // the oldest
-	newestVersion = 5
-)
+// wireVersion is the version of this package's protocol. New fields in JSON frames need no new version if a node that
+// ignores them stays correct.
+const wireVersion = 5
 
 // versions is the range of versions that a node speaks. The connecting node sends it in its hello, and the other one
-// names the newest common version in its welcome. The handshake up to there is the same in all versions from 4 on.
+// names the newest common version in its welcome. The handshake up to there must stay the same in all versions.
 type versions struct {
-	// Oldest has the name under which release 0.2 expects its only version.
 	Oldest int `json:"version"`
 	Newest int `json:"newestVersion,omitempty"` // 0: Oldest
 }
 
-// spoken are the versions of this release.
-var spoken = versions{Oldest: wireVersion, Newest: newestVersion}
+// spoken are the versions of this node.
+var spoken = versions{Oldest: wireVersion, Newest: wireVersion}
 
 func (v versions) newest() int { return max(v.Oldest, v.Newest) }
 
@@ -34,19 +25,17 @@ func (v versions) String() string {
 	return fmt.Sprintf("versions %d to %d", v.Oldest, v.Newest)
 }
 
-// negotiate returns the newest version that the listening and the connecting node both speak. Both nodes report the
-// error, so it names them by their part in the connection.
-func negotiate(listening, connecting versions) (int, error) {
-	common := min(listening.newest(), connecting.newest())
-	if common >= max(listening.Oldest, connecting.Oldest) {
-		return common, nil
+// checkVersions returns an error unless another node speaks wireVersion. Both nodes report the error, so it does not
+// call either of them "this node".
+func checkVersions(theirs versions) error {
+	switch {
+	case theirs.newest() < wireVersion:
+		return errTooOld
+	case theirs.Oldest > wireVersion:
+		return fmt.Errorf("no common protocol version: one node speaks %v, the other one %v: upgrade the older node",
+			theirs, spoken)
 	}
-	advice := fmt.Sprintf("upgrade the older node to version %d or later", max(listening.Oldest, connecting.Oldest))
-	if connecting.newest() == 1 {
-		advice += ", or let the slave use RocketMQ's protocol (Options.Protocol = RocketMQ) until then"
-	}
-	return 0, fmt.Errorf("no common protocol version: the connecting node speaks %v, the listening node %v: %s",
-		connecting, listening, advice)
+	return nil
 }
 
 // decodeWelcome decodes a welcome. It returns an error if the other node has chosen a version that this one does not
@@ -56,24 +45,8 @@ func decodeWelcome(b []byte) (welcome, error) {
 	if err != nil {
 		return welcome{}, err
 	}
-	chosen.Oldest = cmp.Or(chosen.Oldest, 4) // release 0.2 names none
-	if _, err := negotiate(versions{Oldest: chosen.Oldest}, spoken); err != nil {
-		return welcome{}, fmt.Errorf("%w by this node: %w", ErrRefused, err)
+	if err := checkVersions(versions{Oldest: chosen.Oldest}); err != nil {
+		return welcome{}, refusedHere(err)
 	}
 	return decode[welcome](kindWelcome, b)
-}
-
-// speaksVersion1 reports whether the node that has greeted speaks version 1, which sends its hello without
-// authentication.
-func (l *link) speaksVersion1() (bool, error) {
-	head, err := l.r.Peek(headSize)
-	return err == nil && kind(head[12]) == kindHello, err
-}
-
-// noAnswer explains why a node has not answered the greeting. One of version 1 waits for a hello instead. It is not
-// sent one to find out: a RocketMQ master would read those bytes as an acknowledgement.
-func noAnswer(err error) error {
-	return fmt.Errorf("no answer to the greeting; the other node may require TLS, or speak another protocol: "+
-		"this node needs version %d or later, and follows one of version 1 or RocketMQ "+
-		"with Options.Protocol = RocketMQ: %w", spoken.Oldest, err)
 }

@@ -14,24 +14,11 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
-func TestNewestCommonVersionIsChosen(t *testing.T) {
-	for _, row := range []struct {
-		a, b versions
-		want int // 0: none
-	}{
-		{versions{4, 0}, versions{4, 4}, 4},
-		{versions{4, 4}, versions{4, 6}, 4},
-		{versions{4, 6}, versions{5, 9}, 6},
-		{versions{4, 5}, versions{6, 7}, 0},
-		{versions{4, 0}, versions{1, 0}, 0},
-		{versions{4, 4}, versions{0, 0}, 0},
-	} {
-		for _, pair := range [][2]versions{{row.a, row.b}, {row.b, row.a}} {
-			got, err := negotiate(pair[0], pair[1])
-			if got != row.want || (err == nil) != (row.want != 0) {
-				t.Errorf("%v with %v: %d, %v; want %d", pair[0], pair[1], got, err, row.want)
-			}
-		}
+// Release 0.7 names version 4 as its oldest one.
+func TestMasterWelcomesTheHelloOfRelease07(t *testing.T) {
+	w, err := answerTo(t, `{"version":4,"newestVersion":5,"cluster":"default","name":"slave","knowsArchives":true}`)
+	if err != nil || w.Version != wireVersion || !w.KnowsArchives {
+		t.Errorf("%+v, %v", w, err)
 	}
 }
 
@@ -60,8 +47,8 @@ func answerTo(t *testing.T, hello string) (welcome, error) {
 }
 
 func TestMasterNegotiatesWithLaterReleases(t *testing.T) {
-	w, err := answerTo(t, `{"version":4,"newestVersion":99,"cluster":"default","name":"slave","unknown":true}`)
-	if err != nil || w.Version != newestVersion {
+	w, err := answerTo(t, `{"version":4,"newestVersion":99,"cluster":"default","name":"b","knowsArchives":true,"x":1}`)
+	if err != nil || w.Version != wireVersion {
 		t.Errorf("version %d, %v", w.Version, err)
 	}
 	_, err = answerTo(t, `{"version":98,"newestVersion":99,"epochs":"of another type"}`)
@@ -80,20 +67,16 @@ func TestSlaveRefusesVersionThatItHasNotOffered(t *testing.T) {
 	if offered, err := decode[versions](kindHello, b); err != nil || offered != spoken {
 		t.Errorf("the slave offers %v, %v", offered, err)
 	}
+	for _, flag := range []string{"adopts", "clears", "knowsArchives"} { // release 0.7 needs them
+		if !strings.Contains(string(b), `"`+flag+`":true`) {
+			t.Errorf("the hello lacks %s: %s", flag, b)
+		}
+	}
 	storetest.Must(t, l.sendJSON(kindWelcome, welcome{Version: 99, SegmentSize: 4096, StartOver: true}))
 	wantBothVersions(t, waitfor.Receive(t, "the end of the connection", result), "version 99")
 }
 
-func TestMasterNamesVersion1(t *testing.T) {
-	n := startNode(t, openEmpty(t), Options{})
-	l, result := client(t, func(c net.Conn) error { return n.serve(n.ctx, c) })
-	go func() { _, _ = io.Copy(io.Discard, l.conn) }()
-	storetest.Must(t, l.send([]byte(greeting)))
-	storetest.Must(t, l.sendJSON(kindHello, hello{Version: 1, Name: "slave"}))
-	wantBothVersions(t, waitfor.Receive(t, "the end of the connection", result), "version 1")
-}
-
-// Release 0.1 lists the slaves that may have more than the master's disk, until the master is closed.
+// Format 1 lists the slaves that may have more than the master's disk, until the master is closed.
 func TestUncleanStopOfFormat1MakesMasterWait(t *testing.T) {
 	for members, waits := range map[string]bool{`null`: false, `["slave"]`: true} {
 		store := openEmpty(t)

@@ -10,11 +10,7 @@ import (
 
 // introduce authenticates both ends of a connection, and says what this node wants. It returns the nonce of the other
 // node.
-func (n *Node) introduce(l *link, why purpose) (nonce []byte, err error) {
-	return n.introduceWanting(l, why, wantsMissing)
-}
-
-func (n *Node) introduceWanting(l *link, why purpose, what want) (nonce []byte, err error) {
+func (n *Node) introduce(l *link, why purpose, what want) (nonce []byte, err error) {
 	if nonce, err = n.greet(l); err != nil {
 		return nil, err
 	}
@@ -25,10 +21,10 @@ func (n *Node) introduceWanting(l *link, why purpose, what want) (nonce []byte, 
 		size = 0
 	}
 	h := hello{
-		Version: spoken.Oldest, Newest: spoken.Newest, Purpose: why, Cluster: n.o.Cluster, Name: n.o.Name, ID: st.ID,
+		versions: spoken, abilities: allAbilities, Purpose: why, Cluster: n.o.Cluster, Name: n.o.Name, ID: st.ID,
 		Process: process, Address: n.advertised(), SegmentSize: size, Min: ends.Min, End: ends.Written,
-		Epochs: st.Epochs, Wants: what, DeadAfter: n.o.DeadAfter, Report: &report, Full: n.isFull(), Clears: true,
-		Acks: n.o.ExpectedAcks, Adopts: true, KnowsArchives: true,
+		Epochs: st.Epochs, Wants: what, DeadAfter: n.o.DeadAfter, Report: &report, Full: n.isFull(),
+		Acks: n.o.ExpectedAcks,
 	}
 	// While retention is paused, a slave keeps all segments, so it copies all. A node that is about to lead still takes
 	// the short copy, because the whole group waits for it.
@@ -45,9 +41,6 @@ func (n *Node) introduceWanting(l *link, why purpose, what want) (nonce []byte, 
 // start prepares the log to continue where the other node says.
 func (c *copier) start(ctx context.Context, w *welcome) error {
 	n, log := c.n, c.n.log
-	if c.purpose == toFollow && !w.KnowsArchives && n.hasArchive() {
-		return fmt.Errorf("%w by this node: %w", ErrRefused, errArchiveRelease)
-	}
 	ends := log.Ends()
 	mayLoseAll := ends.Written > ends.Min && (w.From == 0 || w.StartOver)
 	if !mayLoseAll {

@@ -27,7 +27,6 @@ const (
 	kindDocument                  // from either end: JSON of Document
 	kindProof                     // from either end: nonces and MACs, see Security.mac and logRange.mac
 
-	// Since version 5.
 	kindDocumentHead // from either end: JSON of documentHead; the data follow in parts
 	kindDocumentPart // from either end: the next bytes of that document
 	kindDocumentAck  // from either end: the number of handled frames of documents, in 8 bytes

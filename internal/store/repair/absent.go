@@ -26,18 +26,6 @@ func (r *Repairer) NoteLacking(replica Replica, listed corrupt.Range) {
 // Retract forgets the answers of a replica, because it may have other records by now.
 func (r *Repairer) Retract(name string) { r.progress.retract(name) }
 
-// Exempt declares that a connected replica cannot be asked, until the caller calls end.
-func (r *Repairer) Exempt(name string) (end func()) {
-	p := r.progress
-	p.update(func() { p.exempt = append(p.exempt, name) })
-	return func() {
-		p.update(func() {
-			i := slices.Index(p.exempt, name)
-			p.exempt = slices.Delete(p.exempt, i, i+1)
-		})
-	}
-}
-
 // Unasked returns the nodes that may have a corrupt record intact, and have not answered for it. While there is one, a
 // consumer must not skip the record.
 //

@@ -22,7 +22,6 @@ type progress struct {
 	waiters  map[*waiter]struct{}
 	overdue  map[int64]bool // places at which a reader has waited in vain: see placeOf
 	replicas []string       // the names of those that are connected
-	exempt   []string       // the names of connected ones that cannot be asked
 	round    int64          // grows whenever a replica may have records that it lacked before
 	stopped  bool
 }
@@ -125,9 +124,6 @@ func (p *progress) retract(name string) {
 func (p *progress) hasAnswered(node *sources.Description, listed corrupt.Range) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if slices.Contains(p.exempt, node.Name) {
-		return true
-	}
 	s := p.steps[spanOf(listed)]
 	isNode := func(r Replica) bool { return r.Name == node.Name && node.IsStore(r.ID) }
 	return (s.isReviewed || s.patches == 0) && slices.ContainsFunc(s.lacking, isNode)

@@ -74,9 +74,6 @@ func (c *Core) learnAcks(w *Welcomed) Policy {
 	if p.number() != known.number() {
 		c.chosen = nil
 	}
-	if hasNumber := w.Term != (Term{}); hasNumber { // a leader of release 0.5 does not report changes
-		p.Changed = p.Changed || known.Changed || p.number().normal() < known.number().normal()
-	}
 	if c.isNews(&p) {
 		c.replaceOwnAcks()
 	}
@@ -88,7 +85,7 @@ func (c *Core) learnAcks(w *Welcomed) Policy {
 func (c *Core) groupAcks() Policy {
 	s := &c.state
 	ours, latest := s.Policy.number(), cmp.Or(s.AcksEpoch, s.Epochs.Last())
-	changed, isLegacy := s.Policy.Changed, false
+	changed := s.Policy.Changed
 	for i := range c.contacts {
 		r := c.contacts[i].report
 		if c.attempt == nil || r == nil {
@@ -96,14 +93,13 @@ func (c *Core) groupAcks() Policy {
 		}
 		theirs := number{r.Acks, r.Restore}
 		isHigher := theirs.acks > ours.acks || theirs.acks == ours.acks && theirs.restore > ours.restore
-		// Within an epoch, a node may have missed the end of a lowering. One of release 0.5 may have only the epoch
-		// from a copy.
+		// Within an epoch, a node may have missed the end of a lowering.
 		if last := cmp.Or(r.AcksEpoch, r.Log.Epochs.Last()); last.After(latest) || last.Is(latest) && isHigher {
-			ours, latest, isLegacy = theirs, last, r.Legacy
+			ours, latest = theirs, last
 		}
 		changed = changed || r.AcksChanged
 	}
-	return Policy{Acks: ours.acks, Restore: ours.restore, Changed: changed && !isLegacy}
+	return Policy{Acks: ours.acks, Restore: ours.restore, Changed: changed}
 }
 
 // takeAcks is nextAcks for the epoch that begins in this step. It tells the operator what is not as expected.

@@ -152,32 +152,3 @@ func TestSetAcksLowersTheNumberOnce(t *testing.T) {
 	r.answer(b).step(Copied{Address: "b"})
 	check(t, "the number after the next take-over", r.disk.Policy.Acks, 2)
 }
-
-// Its welcome has only the number.
-func TestLeaderOfRelease05ReplacesOwnAcks(t *testing.T) {
-	for name, row := range map[string]struct {
-		options int
-		numbers []int
-		want    int
-	}{
-		"no change":       {2, []int{1, 1}, 2},
-		"a lower number":  {2, []int{2, 1}, 1},
-		"… and a raised":  {3, []int{3, 1, 2}, 2},
-		"… and the same":  {2, []int{2, 1, 1}, 1},
-		"a higher number": {1, []int{1, 2}, 2},
-	} {
-		t.Run(name, func(t *testing.T) {
-			r, w := slaveWithAcks(t, row.options, row.numbers[0]), welcome("1m")
-			for _, w.Policy.Acks = range row.numbers[1:] {
-				r.step(w)
-			}
-			r.step(Promote{}).miss("m").expectAcks(row.want, false)
-		})
-	}
-}
-
-func TestLeaderWithoutANumberReplacesNoAcks(t *testing.T) {
-	w := welcome("1m")
-	w.Term = Term{} // release 0.2
-	check(t, "the number", slaveWithAcks(t, 1, 1).step(w).Status().Acks, 1)
-}

@@ -32,7 +32,7 @@ func (j Joining) apply(c *Core) {
 // either as many other slaves as a record needs still follow it, or all other nodes answer. The slave must not even
 // copy the log before, because it would then vouch for that log in a promotion. partners.go has the one exception.
 func (c *Core) admitReset(r *Report) error {
-	hasLostState := r.Evidence == Doubtful && r.Acks == 0 && !r.Legacy // a welcome would have had the number
+	hasLostState := r.Evidence == Doubtful && r.Acks == 0 // a welcome would have had the number
 	isKnown := slices.ContainsFunc(c.contacts, func(k contact) bool { return k.isOf(r.Member) })
 	if c.config.Elected || !hasLostState || !isKnown || c.lead.ignoresSilent {
 		return nil

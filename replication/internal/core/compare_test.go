@@ -75,17 +75,3 @@ func TestPartOfTheLogFollowsWhateverItsTermIs(t *testing.T) {
 		t.Errorf("it continues at %d: %v", shared, err)
 	}
 }
-
-func TestMasterOfEarlierReleaseNeedsLogsThatItHasNotReplaced(t *testing.T) {
-	replica := logOf("1a@0", 100)
-	for name, row := range map[string]struct {
-		master History
-		want   bool
-	}{
-		"it has no records":       {span("1a@0", 200, 200, 0), true},
-		"it has another log":      {logOf("2b@0", 200), true},
-		"it has replaced the log": {logOf("1a@0 2b@0", 200), false},
-	} {
-		check(t, name, replica.IsNeededBy(&row.master), row.want)
-	}
-}

@@ -24,7 +24,6 @@ type contact struct {
 
 	copied   bool // this node has what it needs from there
 	failures int  // of copies
-	led      bool // it has reported that it leads
 	promised bool // it has followed this node, which has resigned
 	stray    Time // see noteStray; 0: it is not astray
 }
@@ -150,7 +149,6 @@ func (c *Core) record(k *contact, a *Answered) {
 	}
 	if a.Err == nil {
 		c.learnName(k, r.Member.Name)
-		k.led = k.led || r.Role == Leader
 	}
 	if err != nil && c.attempt != nil && k.err == nil {
 		c.notice(slog.LevelInfo, "another node has not been compared with this log",
@@ -165,9 +163,6 @@ func (c *Core) record(k *contact, a *Answered) {
 
 // learnName records which node has answered at the address of a contact.
 func (c *Core) learnName(k *contact, name string) {
-	if name == "" {
-		return // a leader of release 0.2
-	}
 	// The node that was expected here must still count. If this one was expected elsewhere, they have changed places.
 	expected, isStale := k.name, k.configured && c.state.Names[k.address] != name
 	for i := range c.contacts {

@@ -111,7 +111,6 @@ func TestReportOfAFailedRequestIsIgnored(t *testing.T) {
 	r := newMaster(t)
 	r.step(Answered{Address: "b", Report: reportOf("b", Leader, "3b!"), Err: errTest}).expect("")
 	check(t, "the term", r.disk.Term, term("2a"))
-	check(t, "the contact has led", r.contactAt("b").led, false)
 }
 
 func TestEmptyLogCountsTheAnswerOfAnotherGroup(t *testing.T) {
@@ -143,7 +142,6 @@ func TestNamesOfReplicasAreSaved(t *testing.T) {
 		{"one", "b", "", "map[one:b]"},
 		{"two", "c", "save", "map[one:b two:c]"},
 		{"one", "d", "save", "map[one:d two:c]"},
-		{"one", "", "", "map[one:d two:c]"}, // a leader of release 0.2
 	} {
 		r.step(Answered{Address: row.address, Report: reportOf(row.name, Follower, "1m")}).expect(row.actions)
 		check(t, "the names", fmt.Sprint(r.disk.Names), row.want)

@@ -9,7 +9,7 @@ import (
 // Epoch is a part of the log that one master has written without a loss in between. It ends where the next one begins.
 // One begins with each term, when a master starts without having compared its log with all known nodes, when it removes
 // an incomplete batch, and when it changes the number of slaves that confirm a record.
-// Release 0.2 drops the fields after ID.
+// A saved epoch may lack the fields after ID.
 type Epoch struct {
 	Number int64  `json:"number"`
 	Start  int64  `json:"start"` // physical offset
@@ -19,7 +19,6 @@ type Epoch struct {
 	// Forced is set if an operator has accepted the loss of the records that it replaces.
 	Forced bool `json:"forced,omitempty"`
 	// Lossless is set if no node can show consumers a record that this log lacks: see lossless.go.
-	// Release 0.6 drops it.
 	Lossless bool `json:"lossless,omitempty"`
 }
 

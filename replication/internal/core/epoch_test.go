@@ -115,32 +115,6 @@ func TestPlace(t *testing.T) {
 	}
 }
 
-func TestMasterLacksRecordsOfReplica(t *testing.T) {
-	for _, row := range []struct {
-		name, replica string
-		end           int64
-		master        string
-		min, last     int64
-		want          bool
-	}{
-		{"the master has more", "1a@0", 400, "1a@0", 0, 500, false},
-		{"both have the same", "1a@0", 500, "1a@0", 0, 500, false},
-		{"the master has a newer epoch", "1a@0", 700, "1a@0 2a@300", 0, 500, false},
-		{"the master is empty", "1a@0", 400, "", 0, 0, true},
-		{"the replica has the end of the epoch", "1a@0", 700, "1a@0", 0, 500, true},
-		{"the replica has a newer epoch", "1a@0 2b@600", 700, "1a@0", 0, 500, true},
-		{"the replica has a newer epoch instead of the master's end", "1a@0 2b@400", 450, "1a@0", 0, 500, true},
-		{"the replica's newer epoch has no records", "1a@0 2b@500", 500, "1a@0", 0, 500, false},
-		{"the replica is empty", "", 0, "1a@0", 0, 500, false},
-		{"nothing in common", "2b@0", 700, "1a@0", 0, 500, true},
-	} {
-		replica := History{Epochs: line(row.replica), End: row.end}
-		if got := replica.IsNeededBy(&History{Min: row.min, End: row.last, Epochs: line(row.master)}); got != row.want {
-			t.Errorf("%s: %v", row.name, got)
-		}
-	}
-}
-
 func TestNthHighest(t *testing.T) {
 	for _, row := range []struct {
 		n    int

@@ -46,7 +46,7 @@ type (
 		// The records above Keep are of an abandoned epoch. The other log is sent from From on, and ends at End.
 		Keep, From, End int64
 		StartOver       bool // this log is replaced
-		Term            Term // zero for release 0.2
+		Term            Term
 		Policy          Policy
 		Removals        Removals
 		Flush           bool // acknowledgements count once the records are on disk

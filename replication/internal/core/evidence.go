@@ -44,7 +44,7 @@ func (s *State) judge(m Machine) (Evidence, string) {
 	case s.Incomplete > 0:
 		return Doubtful, "the node was stopped while it copied another log"
 	case !isOpen && s.Files == "" && s.Opened == "" && s.Term == Term{}:
-		return Kept, "" // release 0.2 has closed it, and its rules still apply
+		return Kept, "" // such a state has no evidence but the close
 	case unsynced && s.Boot != m.Boot:
 		return Doubtful, "the machine was restarted while the log was open"
 	case unsynced && cmp.Or(s.Opened, s.Mount, unknownMount) != m.Mount:
@@ -62,10 +62,7 @@ const unknownMount = "unknown"
 
 // open records the machine on which a log with some evidence is open from now on.
 func (s *State) open(m Machine, e Evidence) {
-	if s.Boot == "" || e != Doubtful { // else release 0.2 finds its own reason for doubt
-		s.Boot = m.Boot
-	}
-	s.Files, s.Opened = m.Files, cmp.Or(m.Mount, unknownMount)
+	s.Boot, s.Files, s.Opened = m.Boot, m.Files, cmp.Or(m.Mount, unknownMount)
 	if e < Kept {
 		s.Mount = "" // a further restart does not improve the evidence
 	}

@@ -40,7 +40,7 @@ func (c *Core) isBoundByPromise() bool {
 // checkPromise ends the promise if a report shows that its leader has stepped down.
 func (c *Core) checkPromise(r *Report) {
 	p := &c.link.promise
-	if p.void || r.Member.Name != p.to || r.Legacy {
+	if p.void || r.Member.Name != p.to {
 		return
 	}
 	p.void = r.Term.After(p.term) || r.Term == p.term && r.Role == Follower
@@ -128,7 +128,6 @@ func (w Welcomed) apply(c *Core) {
 
 // checkWelcome returns why the node must not continue with another log, or nil.
 func (c *Core) checkWelcome(w *Welcomed, log *History) error {
-	legacy := w.Term == Term{} && !w.Copy
 	switch {
 	case w.Copy != (c.role == Candidate) || c.role == Leader || c.resume != 0:
 		return errors.New("this node has changed its role")
@@ -136,7 +135,7 @@ func (c *Core) checkWelcome(w *Welcomed, log *History) error {
 		return errors.New("the other log has changed since its report")
 	case !w.StartOver && w.Keep < log.Min: // the numbering of its queues may be that of abandoned records
 		return errors.New("retention has deleted the place where this log continues")
-	case legacy, w.Copy && c.attempt.forced:
+	case w.Copy && c.attempt.forced:
 		return nil
 	case !w.Copy && c.state.Term.After(w.Term):
 		return fmt.Errorf("the master was replaced by %q", c.state.Term.Owner)
@@ -169,7 +168,9 @@ func (c *Core) join(w *Welcomed, visible int64) {
 	if w.Term != s.Term {
 		c.prior, s.Term = s.Term, w.Term
 	}
-	s.Removals.follow(w)
+	if w.Removals.after(&s.Removals) {
+		s.Removals = w.Removals
+	}
 	if !c.config.Elected { // the leader has applied an alias without a name, which would fit later nodes, too
 		s.Aliases = slices.DeleteFunc(slices.Clone(s.Aliases), func(a Alias) bool { return a.Name == "" })
 	}

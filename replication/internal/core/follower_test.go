@@ -13,7 +13,6 @@ func TestFollowerChecksWelcome(t *testing.T) {
 	}{
 		"the same log":          {func(*rig, *Welcomed) {}, "truncate 100, save"},
 		"an older term":         {func(_ *rig, w *Welcomed) { w.Term = term("1b") }, "refuse"},
-		"a master of 34fa308":   {func(_ *rig, w *Welcomed) { w.Term = Term{} }, "truncate 100, save"},
 		"a copy":                {func(_ *rig, w *Welcomed) { w.Copy = true }, "refuse"},
 		"at a candidate":        {func(r *rig, _ *Welcomed) { r.role = Candidate }, "refuse"},
 		"at a leader":           {func(r *rig, _ *Welcomed) { r.role = Leader }, "refuse"},
@@ -212,18 +211,15 @@ func TestMasterReturnsOnlyIfThePromotionHasFailed(t *testing.T) {
 }
 
 func TestPromiseEndsWithItsTimeOrItsLeader(t *testing.T) {
-	legacy := reportOf("m", Follower, "1m")
-	legacy.Legacy = true
 	for name, row := range map[string]struct {
 		report Report
 		ends   bool
 	}{
-		"it has stepped down":      {reportOf("m", Follower, "1m"), true},
-		"it knows a later term":    {reportOf("m", Candidate, "2m"), true},
-		"it leads":                 {reportOf("m", Leader, "1m"), false},
-		"an old report":            {reportOf("m", Follower, "1b"), false},
-		"another node":             {reportOf("b", Follower, "1m"), false},
-		"a guess about an old one": {legacy, false},
+		"it has stepped down":   {reportOf("m", Follower, "1m"), true},
+		"it knows a later term": {reportOf("m", Candidate, "2m"), true},
+		"it leads":              {reportOf("m", Leader, "1m"), false},
+		"an old report":         {reportOf("m", Follower, "1b"), false},
+		"another node":          {reportOf("b", Follower, "1m"), false},
 	} {
 		r := newSlave(t, Config{Elected: true})
 		r.log.Promised = r.clock + time.Second

@@ -153,10 +153,3 @@ func isReplaced(last Epoch, other *History, shared int64) bool {
 	newest.ID, last.ID = "", "" // of two epochs with one number, that of the running master stays
 	return shared < other.End && newest.After(last)
 }
-
-// IsNeededBy reports whether a master of release 0.2 that starts with another log lacks records of this one.
-// Later releases decide that themselves.
-func (h *History) IsNeededBy(master *History) bool {
-	shared := h.Epochs.Shared(master.Epochs, master.End)
-	return !h.isEmpty() && (master.isEmpty() || shared < 0 || shared < h.End && !isReplaced(h.newest(), master, shared))
-}

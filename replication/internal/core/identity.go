@@ -17,7 +17,7 @@ import (
 
 // Alias is a former name of a store.
 type Alias struct {
-	// Name is empty if the store is from release 0.5, which has not saved it. It is then none of the names in Not.
+	// Name is empty if the state of the store has no name. It is then none of the names in Not.
 	Name string   `json:"name,omitempty"`
 	Not  []string `json:"not,omitempty"`
 	// Sure is set if the store has stayed in one mounted file system. Otherwise it may be the clone of a volume whose
@@ -142,7 +142,7 @@ func (i identity) standsFor(m Member, set []Member) (isMember, isSure bool) {
 		return i.is(m), i.is(m)
 	}
 	for _, a := range i.aliases {
-		// The only member of a set has led, so even release 0.5 has saved its name.
+		// The only member of a set has led, so even a state without a name has it in its term.
 		if a.fits(m.Name) && (a.Name != "" || len(set) > 1) {
 			return true, a.Sure
 		}

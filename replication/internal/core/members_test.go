@@ -25,12 +25,3 @@ func TestMemberDoesNotAnswerForTheOneWhoseAddressItHas(t *testing.T) {
 	r.answer(r.Report()).wait(10 * deadAfter)
 	check(t, "the request for the lease", r.last["acquire"], nil)
 }
-
-func TestMasterOfRelease05EndsRemovals(t *testing.T) {
-	s := slaveState()
-	s.Removals = Removals{Term: 1, Changes: 1, Nodes: []Removed{{Name: "c"}}}
-	r := newRig(t, Config{}, s).step(welcome("1m"))
-	stale := reportOf("b", Follower, "1m")
-	stale.Removals = s.Removals
-	check(t, "the removed nodes", len(r.step(Heard{stale}).disk.Removals.Nodes), 0)
-}

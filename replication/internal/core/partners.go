@@ -21,7 +21,7 @@ func (c *Core) notePartners() {
 		return
 	}
 	former := s.Partners
-	if len(former) == 0 && len(s.Names) == 1 { // the state is from an earlier release
+	if len(former) == 0 && len(s.Names) == 1 { // the state was saved without partners
 		former = slices.Collect(maps.Keys(s.Names))
 	}
 	s.Partners = nil

@@ -140,7 +140,7 @@ func (c *Core) evidenceOf(m Member) (e Evidence, answered bool) {
 	for _, r := range c.answers() {
 		isMember, isSure := r.identity().standsFor(m, c.attempt.members)
 		hasName := r.Member.Name == m.Name && len(r.Aliases) == 0 // a store with an alias has taken it from the member
-		if isSure || hasName && r.Legacy {
+		if isSure {
 			e = max(e, r.Evidence)
 		}
 		answered = answered || isMember || hasName
@@ -184,7 +184,7 @@ func (c *Core) count() census {
 	a, self := c.attempt, c.Report()
 	n := census{}
 	var latest, led Term
-	add := func(r *Report, wasLeader bool) {
+	add := func(r *Report) {
 		if c.proves(r.Evidence) && (r == &self || !r.mayBeClone()) {
 			n.proving++
 		} else {
@@ -198,22 +198,21 @@ func (c *Core) count() census {
 		if a.fenced && !a.resumes {
 			earlier = r.Prior
 		}
-		if earlier.After(latest) && !r.Legacy {
+		if earlier.After(latest) {
 			latest = earlier
 		}
-		if r.Led.After(led) || r.Legacy && wasLeader {
+		if r.Led.After(led) {
 			led, n.master = r.Led, r.Evidence
-			n.hasMaster = r.Legacy
 		}
 	}
-	add(&self, false)
+	add(&self)
 	for i := range c.contacts {
 		k := &c.contacts[i]
 		if !c.represents(i) {
 			continue
 		}
 		if r := c.answerOf(k); r != nil {
-			add(r, k.led)
+			add(r)
 			continue
 		}
 		n.silent++
@@ -225,7 +224,7 @@ func (c *Core) count() census {
 		}
 	}
 	n.acks = cmp.Or(n.acks, c.ownAcks(&c.state.Policy)) // the nodes may have lost what their master has told them
-	n.hasMaster = n.hasMaster || led == latest && led != Term{}
+	n.hasMaster = led == latest && led != Term{}
 	return n
 }
 

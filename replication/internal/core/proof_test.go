@@ -78,12 +78,6 @@ func fenced(c *Core) {
 func TestProofOfPromotion(t *testing.T) {
 	const pair, withMaster = "a:current m:silent b:current", "a:current m:current b:silent c:silent"
 	laterTerm := func(c *Core) { c.state.Term = term("2b") }
-	legacy := func(led bool) func(c *Core) {
-		return func(c *Core) {
-			k := c.contactAt("m")
-			k.led, k.report.Legacy, k.report.Led = led, true, Term{}
-		}
-	}
 	blank := func(c *Core) { c.seen.End, c.state.Epochs = 0, nil }
 	rename := func(address, name string) func(c *Core) { return func(c *Core) { c.contactAt(address).name = name } }
 	checkProofs(t, func(c *Core) { c.attempt.grant = byOperator }, []proofCase{
@@ -106,8 +100,6 @@ func TestProofOfPromotion(t *testing.T) {
 			unproven,
 		},
 		{"… but cannot save the term", withMaster, func(c *Core) { c.answerAt("m").Stuck = true }, unproven},
-		{"a master of 34fa308 proves", withMaster, legacy(true), none},
-		{"a slave of 34fa308 does not", withMaster, legacy(false), unproven},
 		{"no node knows a term", "a:current b:current m:silent c:silent",
 			func(c *Core) { c.state.Term, c.answerAt("b").Term = Term{}, Term{} }, unproven},
 		{"two acks", pair + " c:silent", withAcks(2), none},
@@ -189,11 +181,7 @@ func TestProofOfElection(t *testing.T) {
 		{"… that cannot save the term", "a:doubtful m:silent b:kept",
 			both(fenced, func(c *Core) { c.answerAt("b").Stuck, c.answerAt("b").Term = true, term("1m") }), none},
 		{"… but has a new disk", "a:doubtful m:silent b:kept", newDisk, unproven},
-		{"… of 34fa308", "a:doubtful m:silent b:kept",
-			both(newDisk, func(c *Core) { c.answerAt("b").Legacy = true }), none},
 		{"a node outside the set does", "a:doubtful m:silent b:silent c:current", afterGrace, unproven},
-		{"… of 34fa308", "a:doubtful m:silent b:silent c:current",
-			func(c *Core) { c.answerAt("c").Legacy = true }, unproven},
 		{"a killed member", "a:likely m:silent b:doubtful", nil, inGrace},
 		{"… after the grace", "a:likely m:silent b:doubtful", afterGrace, none},
 		{"… and the whole set", "a:likely m:doubtful b:doubtful c:silent", nil, none},

@@ -52,16 +52,6 @@ func (r *Removals) after(other *Removals) bool {
 	return cmp.Or(cmp.Compare(r.Term, other.Term), cmp.Compare(r.Changes, other.Changes)) > 0
 }
 
-// follow takes over the list of a leader. One of release 0.5 has none, and lets any node confirm records.
-func (r *Removals) follow(w *Welcomed) {
-	switch {
-	case w.Removals.after(r):
-		*r = w.Removals
-	case w.Removals.Term == 0 && len(r.Nodes) > 0:
-		*r = Removals{Term: w.Term.Number, Changes: r.Changes + 1}
-	}
-}
-
 // has reports whether a node does not count. An address decides only if a name is unknown.
 func (r *Removals) has(name, address string) bool {
 	return slices.ContainsFunc(r.Nodes, func(one Removed) bool {

@@ -49,8 +49,8 @@ type Report struct {
 	Led   Term `json:"led,omitzero"` // the last term in which it has led
 	// Master is the address of the owner of Term, if the node knows it.
 	Master string `json:"master,omitempty"`
-	// Leader is the name under which that owner has welcomed the node, if it has. Release 0.5 sends neither this nor
-	// the next four fields, which are as in [State].
+	// Leader is the name under which that owner has welcomed the node, if it has. The next four fields are as in
+	// [State].
 	Leader   string            `json:"leader,omitempty"`
 	Aliases  []Alias           `json:"aliases,omitempty"`
 	Stood    Term              `json:"stood,omitzero"`
@@ -65,10 +65,8 @@ type Report struct {
 	Full    bool `json:"full,omitempty"`    // its store refuses producers
 	Stuck   bool `json:"stuck,omitempty"`   // it cannot save its state, and follows no leader
 	Leaving bool `json:"leaving,omitempty"` // it is being closed
-	// Lagging are the names in the in-sync set of a leader that could not replace it now. Release 0.6 sends none.
+	// Lagging are the names in the in-sync set of a leader that could not replace it now.
 	Lagging []string `json:"lagging,omitempty"`
-	// Legacy is set for a node of release 0.2, whose report the driver has inferred.
-	Legacy bool `json:"-"`
 }
 
 // owner returns the address of the node that has the term of a report, or an empty string.

@@ -1,7 +1,7 @@
 package core
 
-// State is what a node saves about its log and its role. Its maps are replaced, and never changed. Release 0.2
-// knows the fields up to Slaves, and drops the others.
+// State is what a node saves about its log and its role. Its maps are replaced, and never changed. A saved state
+// may lack any field after Slaves.
 type State struct {
 	// ID identifies the store.
 	ID     string `json:"id"`
@@ -23,20 +23,18 @@ type State struct {
 	// Slaves are the addresses of the other slaves of this group, by name.
 	Slaves map[string]string `json:"slaves,omitempty"`
 
-	// Name and Address are those of the last start, and Aliases the former names, the latest one first. Release 0.5
-	// drops them, and Removals.
+	// Name and Address are those of the last start, and Aliases the former names, the latest one first.
 	Name     string   `json:"name,omitempty"`
 	Address  string   `json:"address,omitempty"`
 	Aliases  []Alias  `json:"aliases,omitempty"`
 	Removals Removals `json:"removals,omitzero"`
-	// FormerName is the name of the node at Former, if it is known. Release 0.5 drops it, too.
+	// FormerName is the name of the node at Former, if it is known.
 	FormerName string `json:"formerName,omitempty"`
 
 	// Names are those of the nodes at the configured addresses, by address. They tell whether two addresses that do not
 	// answer belong to one node.
 	Names map[string]string `json:"names,omitempty"`
 	// Partners are the addresses of the known nodes that are or were the only one in Config.Replicas: see partners.go.
-	// Release 0.6 drops them.
 	Partners []string `json:"partners,omitempty"`
 	// Term is the latest term that the node knows. It acknowledges nothing for earlier ones. Stood is the last one
 	// that it was granted, and Led the last one in which it has led.
@@ -49,15 +47,14 @@ type State struct {
 	Policy    Policy `json:"policy,omitzero"`
 	Confirmed int64  `json:"confirmed,omitempty"`
 	// Acknowledged is the end of the records for which a master has answered success before it, with or without
-	// slaves. Release 0.4 drops it.
+	// slaves.
 	Acknowledged int64 `json:"acknowledged,omitempty"`
 	// Configured is the number of slaves in the options with which this node has led last, unless SetAcks was lower.
 	Configured int `json:"configured,omitempty"`
 	// Replaced is the number of slaves up to which the options are older than the last change of the group's number. It
-	// includes that of a SetAcks, which a program may pass as its options at the next start. Release 0.5 drops it.
+	// includes that of a SetAcks, which a program may pass as its options at the next start.
 	Replaced int `json:"replaced,omitempty"`
 	// AcksEpoch is the epoch that the number in Policy is from, if the node has got other epochs by a copy since.
-	// Release 0.5 drops it.
 	AcksEpoch Epoch `json:"acksEpoch,omitzero"`
 	// Reached is History.Reached from before the node got the epochs of another log.
 	Reached Epoch `json:"reached,omitzero"`
@@ -65,7 +62,7 @@ type State struct {
 	// Files and Mount are those of the [Machine] on which the log was last known to be whole.
 	Files string `json:"files,omitempty"`
 	Mount string `json:"mount,omitempty"`
-	// Opened is the Mount of the machine on which the node has started last. Release 0.3 drops it.
+	// Opened is the Mount of the machine on which the node has started last.
 	Opened string `json:"opened,omitempty"`
 	// Flushed: each record was on disk when this node acknowledged it.
 	Flushed bool `json:"flushed,omitempty"`
@@ -83,9 +80,9 @@ func (s *State) holdsTerm() bool { return s.Led == s.Term && s.Term != Term{} }
 type Policy struct {
 	// Acks is the number of slaves that it waits for at least.
 	Acks int `json:"acks,omitempty"`
-	// Restore is the higher number that returns when so many slaves are in sync; 0: none. Release 0.4 drops it.
+	// Restore is the higher number that returns when so many slaves are in sync; 0: none.
 	Restore int `json:"restore,omitempty"`
-	// Changed is set once an operator has changed the number of the group. Release 0.5 drops it.
+	// Changed is set once an operator has changed the number of the group.
 	Changed bool `json:"changed,omitempty"`
 	// Confirms is set if its high watermark moves only over confirmed records, once it is above the physical offset
 	// Shown. After a copy of another log Shown is Never, because nothing is known about the copied records.

@@ -47,7 +47,7 @@ const maxCopyFailures = 3
 // startMaster begins the take-over of a node that is the master in static mode.
 func (c *Core) startMaster(forced bool) {
 	s := &c.state
-	if s.Term == (Term{}) && len(s.Epochs) > 0 && s.ownsLastEpoch() { // it has led in release 0.2
+	if s.Term == (Term{}) && len(s.Epochs) > 0 && s.ownsLastEpoch() { // it has led, and saved no term
 		s.Term = Term{Number: s.Epochs.Last().Number, Owner: c.config.Name, Promoted: s.Promoted}
 		s.Led = s.Term
 	}
