@@ -76,7 +76,7 @@ func (s *Store) trim(ctx context.Context, topic string, id int32, below int64) e
 	if below > end {
 		return fmt.Errorf("%w: the queue ends at %d", ErrInvalid, end)
 	}
-	point, ok, err := s.history.PointAt(ctx, q, below)
+	point, ok, err := q.PointAt(ctx, below)
 	if err != nil {
 		return err
 	}

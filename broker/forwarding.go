@@ -62,7 +62,7 @@ func (b *Broker) forwards() bool {
 }
 
 // masterForWrites returns the master that this broker is connected with. It returns the zero value if there is none,
-// and for RocketMQ and earlier releases, which would take this broker for the client.
+// and for RocketMQ, which would take this broker for the client.
 func (b *Broker) masterForWrites() forward.Master {
 	master := b.router.Master()
 	if !b.router.Follows() || master.Token == "" {

@@ -83,9 +83,6 @@ func (b *Broker) olderRecord(offset int64, patience time.Duration, gone error) (
 	for {
 		v, err := b.parts.History.Record(ctx, offset)
 		if errors.Is(err, warmlog.ErrGone) {
-			v, err = b.cluster.EarlierRecord(offset)
-		}
-		if errors.Is(err, warmlog.ErrGone) {
 			return v, gone
 		}
 		if !errors.Is(err, sources.ErrAbsent) || !wake.Pause(ctx, remote.Patience) {

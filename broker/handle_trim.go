@@ -3,7 +3,6 @@ package broker
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
@@ -34,7 +33,6 @@ func (b *Broker) trim(r *remoting.Request, answer *remoting.Command) error {
 	} else {
 		b.logTrim(r, &request, result)
 	}
-	b.noteOlderMessages(request.Topic, result)
 	answer.Body, err = json.Marshal(result)
 	return err
 }
@@ -107,22 +105,6 @@ func (b *Broker) positionsIn(name string, result *purge.Result) *readers.Topic {
 		}
 	}
 	return list[name]
-}
-
-// noteOlderMessages adds a note to a result if a slave goes on serving messages that have expired at this master. The
-// master does not know what a slave of release 0.4 has, and that skips a trim by offset.
-func (b *Broker) noteOlderMessages(topic string, result *purge.Result) {
-	for _, q := range result.Queues {
-		if q.Trimmed > 0 {
-			continue
-		}
-		first, err := b.cluster.Lower(q.MinOffset, "offset", remoting.GetMinOffset, queueFields(topic, q.ID))
-		if err != nil || first < q.MinOffset {
-			result.Notes = append(result.Notes, fmt.Sprintf("a slave keeps messages that have expired at the master, "+
-				"as in queue %d: they go with the next trim that removes a message of their queue", q.ID))
-			return
-		}
-	}
 }
 
 // logTrim logs who has trimmed what. Without access control, the name in a request proves nothing.

@@ -121,12 +121,12 @@ func (n *Node) Commit(topic, group string, queue int32, offset int64) error {
 // their messages. A power cut loses none of these messages either. At a master it appends the changed offsets to the
 // log, and takes as long as a Flushed append. Concurrent calls share their syncs.
 //
-// It writes the offsets of all groups instead at a slave, on a full disk, while slaves are missing, and with a slave of
-// release 0.4.
+// It writes the offsets of all groups instead at a slave, on a full disk, while slaves are missing, and with a slave
+// that only copies the log.
 //
 // If appends wait for slaves, FlushOffsets waits until as many other nodes have the commits; with a lease, until the
-// in-sync set has. After Replication.AckTimeout it returns replication.ErrNotHeld, and can be called again. Nodes of
-// releases up to 0.3 do not count. If appends wait for no slave, a fail-over can still repeat messages.
+// in-sync set has. After Replication.AckTimeout it returns replication.ErrNotHeld, and can be called again. If
+// appends wait for no slave, a fail-over can still repeat messages.
 //
 // Slaves confirm the commits as they confirm a message, so they sync them only with Replication.AckFlushed or a Flushed
 // store. There is no need to flush before a trim: the node writes the earlier commits to the log before the trim.

@@ -57,10 +57,6 @@ import (
 //
 // The master skips the older messages of a slave at once, and logs a warning, if it has [Options].NoSlaveRead or if the
 // slave is a RocketMQ broker. A broker also skips them if its routing lacks the rule able.
-//
-// A slave of release 0.4 cannot supply records, so only consumers that can move get its older messages. Readers that
-// stay at the master skip them. A consumer that is sent to such a slave and does not go there waits, until the slave
-// is upgraded or stopped.
 type Source struct {
 	Name  string `json:"name"`  // Options.Replication.Name
 	Start int64  `json:"start"` // physical offset where its log begins, as last reported

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warmlog/warmlog/replication/internal/core"
 	"github.com/warmlog/warmlog/replication/internal/secret"
 )
 
@@ -94,7 +95,7 @@ func (n *Node) authenticate(l *link) (nonce []byte, err error) {
 		return nil, err
 	}
 	if old {
-		return nil, n.refuse(l, errTooOld)
+		return nil, n.refuse(l, core.ErrTooOld)
 	}
 	got, err := l.receiveProof(nonceSize + secret.HalfSize)
 	if err != nil {

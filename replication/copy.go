@@ -74,7 +74,7 @@ func (n *Node) copyFrom(ctx context.Context, l *link, why purpose, what want) (c
 	if c.syncsLater { // reports to other nodes must not name bytes that a power cut can lose
 		_ = n.log.Flush(context.Background(), n.log.Ends().Written) // Ends reports a failure
 	}
-	isUntold := !errors.Is(err, ErrRefused) || errors.Is(err, errTooOld)
+	isUntold := !errors.Is(err, ErrRefused) || errors.Is(err, core.ErrTooOld)
 	if err != nil && ctx.Err() == nil && isUntold {
 		// No read limits this write any more.
 		l.limitWrites()

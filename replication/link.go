@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
 // link is a connection between two nodes. Only one goroutine may receive.
@@ -149,7 +151,7 @@ func (l *link) refusal(b []byte) error {
 		return err
 	}
 	if r.isOfVersion4() {
-		r.Reason = errTooOld.Error()
+		r.Reason = core.ErrTooOld.Error()
 	}
 	return fmt.Errorf("refused by %s: %w", l.peer.address, &r)
 }

@@ -1,12 +1,13 @@
 package replication
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
 // A node replicates with the release before it, which is 0.7. This file has what such a node needs, and recognizes the
@@ -27,12 +28,6 @@ type abilities struct {
 
 var allAbilities = abilities{Clears: true, Adopts: true, KnowsArchives: true}
 
-// tooOldRemedy ends the errors for a node that is or may be too old.
-const tooOldRemedy = "upgrade the group through release 0.7, or stop all nodes once and upgrade them together"
-
-// errTooOld is reported by both nodes.
-var errTooOld = errors.New("the release of one node is too old to replicate with the other: " + tooOldRemedy)
-
 // speaksVersion1 reports whether the node that has greeted speaks version 1, which sends its hello without
 // authentication.
 func (l *link) speaksVersion1() (bool, error) {
@@ -44,7 +39,7 @@ func (l *link) speaksVersion1() (bool, error) {
 // sent one to find out: a RocketMQ master would read those bytes as an acknowledgement.
 func noAnswer(err error) error {
 	return fmt.Errorf("no answer to the greeting: %w; the other node may require TLS, or be a RocketMQ broker, which "+
-		"needs Options.Protocol = RocketMQ; if it speaks version 1, it is too old: %s", err, tooOldRemedy)
+		"needs Options.Protocol = RocketMQ; if it speaks version 1, it is too old: %s", err, core.TooOldRemedy)
 }
 
 // isOfVersion4 reports whether a refusal is the answer of a node of version 4 to any hello of this one.
@@ -65,7 +60,7 @@ type oldPeers struct {
 	seen map[string]time.Time // guarded by mu
 }
 
-// check records what the hello of a node or its welcome to a copy has shown. It returns errTooOld or nil.
+// check records what the hello of a node or its welcome to a copy has shown. It returns core.ErrTooOld or nil.
 func (p *oldPeers) check(name string, knowsArchives bool) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -77,7 +72,7 @@ func (p *oldPeers) check(name string, knowsArchives bool) error {
 	if len(p.seen) < p.limit && len(name) <= maxName {
 		p.seen[name] = time.Now()
 	}
-	return errTooOld
+	return core.ErrTooOld
 }
 
 // has reports whether the node with a name has lately shown that it is too old.

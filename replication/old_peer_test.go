@@ -16,7 +16,7 @@ import (
 
 func wantTooOld(t *testing.T, err error) {
 	t.Helper()
-	if !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), errTooOld.Error()) {
+	if !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), core.ErrTooOld.Error()) {
 		t.Fatalf("got %v, want the refusal of a node that is too old", err)
 	}
 }
@@ -25,12 +25,14 @@ func wantTooOld(t *testing.T, err error) {
 func (p *scriptedPeer) wantReported(n *Node, name string) {
 	p.t.Helper()
 	faults := n.Status().Faults
-	if !slices.ContainsFunc(faults, func(f Fault) bool { return f.Name == name && strings.Contains(f.Cause, tooOldRemedy) }) {
+	if !slices.ContainsFunc(faults, func(f Fault) bool { return f.Name == name && strings.Contains(f.Cause, core.TooOldRemedy) }) {
 		p.t.Errorf("the faults are %v, want %s with the remedy", faults, name)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	isWarning := func(line string) bool { return strings.Contains(line, "WARN") && strings.Contains(line, tooOldRemedy) }
+	isWarning := func(line string) bool {
+		return strings.Contains(line, "WARN") && strings.Contains(line, core.TooOldRemedy)
+	}
 	if lines := strings.Split(p.lines.String(), "\n"); !slices.ContainsFunc(lines, isWarning) || len(lines) > 50 {
 		p.t.Errorf("the log is %s", &p.lines)
 	}
@@ -78,7 +80,7 @@ func TestSlaveNamesTheRemedyForAMasterOfVersion1(t *testing.T) {
 	l, result := client(t, func(c net.Conn) error { return n.attach(n.ctx, masterLink(n, c)) })
 	_, err := io.ReadFull(l.conn, make([]byte, len(greeting)))
 	storetest.Must(t, errors.Join(err, l.conn.Close()))
-	if err := waitfor.Receive(t, "the end of the connection", result); !strings.Contains(err.Error(), tooOldRemedy) {
+	if err := waitfor.Receive(t, "the end of the connection", result); !strings.Contains(err.Error(), core.TooOldRemedy) {
 		t.Error(err)
 	}
 }
@@ -110,7 +112,7 @@ func TestSlaveRefusesAMasterThatIsTooOld(t *testing.T) {
 				p.wantReported(n, "refused")
 				p.mu.Lock()
 				defer p.mu.Unlock()
-				if c.refusal == nil && !strings.Contains(p.told, errTooOld.Error()) {
+				if c.refusal == nil && !strings.Contains(p.told, core.ErrTooOld.Error()) {
 					t.Errorf("the master was told %q", p.told)
 				}
 			})
@@ -138,7 +140,7 @@ func TestSlaveThatIsTooOldProvesNothingInAPromotion(t *testing.T) {
 		p.answers(slave(false))
 		for range 2 {
 			err := n.Promote(t.Context(), false)
-			if !errors.Is(err, ErrIncomplete) || !strings.Contains(err.Error(), tooOldRemedy) {
+			if !errors.Is(err, ErrIncomplete) || !strings.Contains(err.Error(), core.TooOldRemedy) {
 				t.Fatalf("the promotion: %v", err)
 			}
 		}

@@ -42,7 +42,7 @@ func (n *Node) askOnce(ctx context.Context, address string) (report core.Report,
 		case err != nil:
 			return err
 		case !w.KnowsArchives && n.oldPeers.has(w.Name):
-			return refusedHere(errTooOld)
+			return refusedHere(core.ErrTooOld)
 		case w.Report == nil:
 			return fmt.Errorf("%w: a welcome without a report", ErrWire)
 		}

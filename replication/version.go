@@ -1,6 +1,10 @@
 package replication
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/warmlog/warmlog/replication/internal/core"
+)
 
 // wireVersion is the version of this package's protocol. New fields in JSON frames need no new version if a node that
 // ignores them stays correct.
@@ -30,7 +34,7 @@ func (v versions) String() string {
 func checkVersions(theirs versions) error {
 	switch {
 	case theirs.newest() < wireVersion:
-		return errTooOld
+		return core.ErrTooOld
 	case theirs.Oldest > wireVersion:
 		return fmt.Errorf("no common protocol version: one node speaks %v, the other one %v: upgrade the older node",
 			theirs, spoken)

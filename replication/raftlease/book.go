@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
 const (
@@ -133,6 +134,9 @@ func (b *book) nextCard(p *place, last *card) (*card, error) {
 	}
 	if !answer.Card.isValid() {
 		return nil, errNoVoter
+	}
+	if answer.Card.isTooOld() {
+		return nil, core.ErrTooOld
 	}
 	members := answer.Card.Members
 	if answer.Card.isAtHome() { // a copy at another address, as in a test system, must leave the original group alone

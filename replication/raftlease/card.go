@@ -102,10 +102,8 @@ type card struct {
 	Revision int64    `json:"revision,omitempty"`
 	Members  members  `json:"members,omitempty"`
 
-	// Release 0.6 sends none of the following fields.
-
 	// Node is the name of the node in its process, which is empty at an arbiter.
-	Node *string       `json:"node,omitempty"`
+	Node string        `json:"node"`
 	TTL  time.Duration `json:"ttl,omitempty"` // of its options
 	Last progress      `json:"last,omitzero"` // the last entry of its log
 	// Misses are the members to which it cannot connect.
@@ -116,7 +114,9 @@ type card struct {
 	Past past   `json:"past,omitzero"`
 }
 
-func (c *card) isOfRelease06() bool { return c.TTL == 0 }
+// isTooOld reports whether a card is from a voter that knows neither healing nor inherited sets. It gets no connection
+// of Raft, and counts as silent.
+func (c *card) isTooOld() bool { return c.TTL == 0 }
 
 func (c *card) leads() bool { return c.Leader == c.ID }
 
@@ -130,8 +130,8 @@ func (c *card) isValid() bool {
 		!isInvalid(member{ID: c.ID, memory: memory{Address: c.Address}})
 }
 
-// digest differs between two cards if the others should know of the change at once. Both ends compute it, so it can
-// have only the fields of release 0.6.
+// digest differs between two cards if the others should know of the change at once. Both ends compute it, so its
+// fields must not change.
 func (c *card) digest() uint64 {
 	hash := xxhash.New()
 	fmt.Fprintln(hash, c.ID, c.Address, c.Sees, c.Group, c.Leader, c.Revision)

@@ -81,8 +81,7 @@ func (v view) canElect(g group) bool {
 	})
 }
 
-// isStranded reports whether a voter fills a seat in a group that needs step 2. A voter of release 0.6 would not take
-// the next steps, so none may have a seat.
+// isStranded reports whether a voter fills a seat in a group that needs step 2.
 //
 // A voter of another origin fills no seat, because it would not leave its own group. But a group that has never had a
 // master has nothing to lose. The empty directories that stand in for unmounted volumes can found such a group.
@@ -96,10 +95,7 @@ func (v view) isStranded(own *card, hadMaster bool) bool {
 	})
 	all := kin.newest().Members
 	filled, empty := v.seats(all)
-	switch {
-	case len(empty) > 0 || !filled.answers(own.ID) || v.canElect(own.Group):
-		return false
-	case slices.ContainsFunc(filled, func(s sighting) bool { return s.card.isOfRelease06() }):
+	if len(empty) > 0 || !filled.answers(own.ID) || v.canElect(own.Group) {
 		return false
 	}
 	return !hadMaster || !slices.ContainsFunc(filled, isForeign)

@@ -123,36 +123,21 @@ func TestSetStaysInheritedUntilAMasterStoresOne(t *testing.T) {
 	})
 }
 
-// Such a node sends neither field Inherits, and does not store a set that is equal.
-func TestNodeOfRelease06FindsTheLeaseBehindAfterHealing(t *testing.T) {
+// The log of a voter can have such an entry.
+func TestElectionWithoutInheritsEndsTheInheritance(t *testing.T) {
 	withGroup(t, 3, func(t *testing.T, r *rig) {
 		h := r.hosts[2]
 		h.lead("a", "b")
 		r.restart((*host).copyFiles, r.hosts[:2]...)
 		h.wantSet(1, "a", "b")
-		answer, err := h.ask(t.Context(), request{Kind: kindRead}, time.Minute)
+		state, err := h.read(t.Context())
 		must(t, err)
-		if answer.State.Epoch != 0 || len(answer.State.InSync) != 2 {
-			t.Fatalf("the state is %+v", answer.State)
-		}
 		_, err = h.submit(t.Context(),
-			command{Op: opAcquire, Key: 1, TTL: time.Second, Member: named("a"), Revision: answer.State.Revision})
+			command{Op: opAcquire, Key: 1, TTL: time.Second, Member: named("a"), Revision: state.Revision})
 		must(t, err)
 		h.wantSet(2, "a", "b")
 		h.wantInherited(false)
 	})
-}
-
-func TestVotersStayInTheirGroupBesideOneOfRelease06(t *testing.T) {
-	g := group{}.successor()
-	all := members{{"a", true, memory{Address: "a:1"}}, {"b", true, memory{Address: "b:1"}}}
-	own := &card{ID: "a", Group: g, Members: all, TTL: defaultTTL}
-	for ttl, want := range map[time.Duration]bool{defaultTTL: true, 0: false} {
-		seen := view{{address: "a:1", card: own}, {address: "b:1", card: &card{ID: "new", TTL: ttl}}}
-		if got := seen.isStranded(own, true); got != want {
-			t.Errorf("beside a card with the TTL %v, the voter leaves: %v", ttl, got)
-		}
-	}
 }
 
 // The lists still have the first three voters only. The other two could be a majority with a state that returns.

@@ -17,8 +17,8 @@ func newInquiry(l *Lease) votingAccess { return voting.NewAccess(inquiry{l}) }
 
 func (q inquiry) Obstacle() error { return q.l.book.explain(nil, nil) }
 
-// FindCluster asks under each name with a client of its own. No voter has to accept a second name for that, so it works
-// with voters of all releases, and no view has the cards of two clusters.
+// FindCluster asks under each name with a client of its own. No voter has to accept a second name for that, and no view
+// has the cards of two clusters.
 func (q inquiry) FindCluster(ctx context.Context) (name string, isFinal bool) {
 	var own voterID
 	if v := q.l.voter; v != nil {
@@ -75,7 +75,7 @@ func (q inquiry) Voters() (all []voting.Voter) {
 		one := voting.Voter{Address: v.Address, Votes: v.Votes, Leads: v.Leads, Answers: v.Answers}
 		for _, s := range seen { // a silent voter keeps its last card
 			if s.card != nil && string(s.card.ID) == v.ID {
-				one.Node = s.card.Node
+				one.Node = &s.card.Node
 			}
 		}
 		all = append(all, one)
@@ -98,11 +98,9 @@ func (v view) hasNodeBeside(own voterID, removed []string) bool {
 		switch c := s.card; {
 		case c == nil || c.ID == own:
 			return false
-		case c.Node == nil: // a voter of release 0.6 may be an arbiter, but most voters have a node
-			return s.answers() && len(removed) == 0
 		default:
 			belongs := s.answers() || members.has(c.ID)
-			return belongs && *c.Node != "" && !slices.Contains(removed, *c.Node)
+			return belongs && c.Node != "" && !slices.Contains(removed, c.Node)
 		}
 	})
 }

@@ -27,7 +27,7 @@ func (s *session) seekLead() {
 		if leader, ok := s.v.book.look().find(s.leader()); ok {
 			asked, askedFor = time.Now(), key
 			ctx, cancel := context.WithTimeout(s.ctx, s.v.pace().request())
-			// After a refusal, as by release 0.6, the other voter goes on leading.
+			// After a refusal, the other voter goes on leading.
 			_, _ = s.v.book.call(ctx, leader.address, &request{Kind: kindLead, Group: s.group, To: s.id})
 			cancel()
 		}

@@ -21,7 +21,7 @@ type leaseState struct {
 	Holder   *holder              `json:"holder,omitempty"`
 	TTL      time.Duration        `json:"ttl,omitempty"` // of the last holder
 	InSync   []replication.Member `json:"inSync,omitempty"`
-	// Inherited is as in [replication.Cluster]. Voters of release 0.6 drop it, so no verdict may depend on it.
+	// Inherited is as in [replication.Cluster]. No verdict may depend on it: a saved state can lack it.
 	Inherited bool `json:"inherited,omitempty"`
 }
 
@@ -37,15 +37,6 @@ func (s leaseState) cluster() replication.Cluster {
 		c.Leader = &s.Holder.Member
 	}
 	return c
-}
-
-// forRelease06 returns the state for a node that does not know of inherited sets. Such a node compares the logs of all
-// known nodes if the lease has an earlier epoch than it has itself, as after the restore of etcd.
-func (s leaseState) forRelease06() leaseState {
-	if s.Inherited && s.Holder == nil {
-		s.Epoch = 0
-	}
-	return s
 }
 
 // operation is the kind of a command.
@@ -71,8 +62,8 @@ type command struct {
 	Replace  bool                 `json:"replace,omitempty"`
 	TTL      time.Duration        `json:"ttl,omitempty"`
 	InSync   []replication.Member `json:"inSync,omitempty"`
-	// Inherits is set in an opAcquire if the candidate is going to store a set in place of an inherited one. One of
-	// release 0.6 is not, so its election ends the inheritance.
+	// Inherits is set in an opAcquire if the candidate is going to store a set in place of an inherited one. A saved
+	// entry without it ends the inheritance.
 	Inherits bool `json:"inherits,omitempty"`
 }
 

@@ -18,7 +18,7 @@ func (p past) compare(other past) int {
 		cmp.Compare(p.Last.Term, other.Last.Term), cmp.Compare(p.Last.Index, other.Last.Index))
 }
 
-// former is what is left of a state that the voter has given up. Release 0.6 drops Address, Last and Members.
+// former is what is left of a state that the voter has given up. It may lack Address, Last and Members.
 type former struct {
 	ID      voterID `json:"id"`
 	Address string  `json:"address,omitempty"` // at which that state has run
@@ -58,8 +58,7 @@ func (s *saved) past() past {
 	return p
 }
 
-// past returns the newest members that a voter has had. They are empty for a new voter, and for one of release 0.6
-// without a group.
+// past returns the newest members that a voter has had. They are empty for a new voter.
 func (c *card) past() past {
 	if len(c.Members) > 0 {
 		return past{c.Group, c.Last, c.Members}

@@ -74,8 +74,5 @@ func TestVotersTellNodesFromArbiters(t *testing.T) {
 		r.hosts[1].kill()
 		want("a dead node", true)
 		want("a removed node", false, "b")
-		if earlier := (view{{card: &card{ID: "earlier"}}}); !earlier.hasNodeBeside("own", nil) {
-			t.Error("a voter of release 0.6 counts as an arbiter")
-		}
 	})
 }

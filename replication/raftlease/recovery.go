@@ -48,7 +48,7 @@ func (v view) hasBegunAgain() bool {
 }
 
 // acceptInheritance lets the next election rely on an inherited set, as it does after a forced recovery. It takes a
-// term for a member of the set and releases it, because voters of all releases apply these two commands alike.
+// term for a member of the set and releases it, which needs no command of its own.
 func (l *Lease) acceptInheritance(ctx context.Context) error {
 	for {
 		state, err := l.read(ctx)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
 const (
@@ -68,6 +69,10 @@ func (s *server) serve(plain net.Conn) {
 		_ = conn.SetDeadline(time.Now().Add(idleTimeout))
 		var r *request
 		if r, err = receive[request](conn, maxFrame); err != nil {
+			return
+		}
+		if r.isTooOld() {
+			_ = send(conn, responseOf(nil, refusal(core.ErrTooOld.Error()))) // the other end asks again
 			return
 		}
 		if r.From != nil {
@@ -148,9 +153,7 @@ func (s *server) handle(r *request) (answer *response, err error) {
 	case !current.leads():
 		return s.forward(current, *r)
 	case r.Kind == kindRead:
-		if answer.outcome, err = current.read(); !r.Inherits {
-			answer.State = answer.State.forRelease06()
-		}
+		answer.outcome, err = current.read()
 	case r.Kind == kindCommand && r.Command != nil && r.Command.Op != opExpire:
 		answer.outcome, err = current.submit(r.Command)
 	case r.Kind == kindAdd:

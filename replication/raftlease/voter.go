@@ -256,7 +256,7 @@ func (v *voter) cardOf(s *session) *card {
 	if content.Snapshot.Index == 0 {
 		c.Past = content.Former.past
 	}
-	c.Node, c.TTL = cmp.Or(v.node.Load(), new("")), v.o.TTL
+	c.Node, c.TTL = *cmp.Or(v.node.Load(), new("")), v.o.TTL
 	if s == nil || s.id != c.ID || s.group != c.Group {
 		return c
 	}

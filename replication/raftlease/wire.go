@@ -65,7 +65,7 @@ const (
 	kindCommand kind = "command"
 	kindAdd     kind = "add"    // the voter at Address
 	kindRemove  kind = "remove" // the voter To
-	kindLead    kind = "lead"   // pass the lead to the voter To; release 0.6 refuses it
+	kindLead    kind = "lead"   // pass the lead to the voter To
 )
 
 type request struct {
@@ -77,7 +77,12 @@ type request struct {
 	Group     group    `json:"group,omitzero"`
 	Command   *command `json:"command,omitempty"`
 	Forwarded bool     `json:"forwarded,omitempty"`
-	Inherits  bool     `json:"inherits,omitempty"` // with kindRead: the client knows leaseState.Inherited
+	Inherits  bool     `json:"inherits,omitempty"` // with kindRead; a client without it is too old
+}
+
+// isTooOld reports whether a request is from a voter or node that would misread the state of the lease.
+func (r *request) isTooOld() bool {
+	return r.From != nil && r.From.isTooOld() || r.Kind == kindRead && !r.Inherits
 }
 
 type response struct {

@@ -84,8 +84,6 @@ type Cluster struct {
 	master    atomic.Pointer[nameservice.Registered] // of a slave, from the name servers; nil: unknown
 	promoting atomic.Bool                            // the progress of delayed messages is no longer the old master's
 
-	earlier earlierLink
-
 	// topicsUncopied has the reason why a slave lacks the topics of its RocketMQ master; nil: it has them.
 	topicsUncopied atomic.Pointer[error]
 

@@ -21,7 +21,7 @@ var ErrNoMaster = errors.New("this broker is a slave, and cannot reach its maste
 
 const (
 	// passedOnField marks a request that a slave has passed on. No broker passes it on again. Its value names the
-	// client of the slave, or is "true" from a slave of release 0.5.
+	// client of the slave.
 	passedOnField = "warmlogPassedOn"
 	// masterSearch limits the wait of a slave that has not connected to its master yet.
 	masterSearch = time.Second
@@ -39,10 +39,8 @@ func isPassedOn(r *remoting.Request) bool {
 // PassedOnFor returns the client for which a slave has passed a request on, or "". It is a claim of the sender, and so
 // only for the log.
 func PassedOnFor(r *remoting.Request) string {
-	if client, _ := r.Fields.Get(passedOnField); client != "true" {
-		return client
-	}
-	return ""
+	client, _ := r.Fields.Get(passedOnField)
+	return client
 }
 
 // hasPassword reports whether the body of a request is encrypted when it is passed on. Brokers use TLS among each

@@ -201,7 +201,7 @@ func (c *Client) relay(ctx context.Context, f *Forwarder, w write, call *remotin
 	default:
 		f.outage.end()
 	}
-	_ = w.Ticket().Answer(forClient(answer)) // fails if the client has left
+	_ = w.Ticket().Answer(answer) // fails if the client has left
 	return true
 }
 
@@ -227,15 +227,6 @@ func (f *Forwarder) relayLater(master Master, w write, call *remoting.Call) {
 			_ = w.Ticket().Answer(answer) // likewise
 		}
 	})
-}
-
-// forClient returns the answer of the master for the client. Earlier releases take no requests of popping consumers
-// from a tunnel.
-func forClient(answer *remoting.Command) *remoting.Command {
-	if answer.Code == remoting.NotSupported {
-		return refusal(errOldMaster)
-	}
-	return answer
 }
 
 func noAnswer(master Master, err error) *remoting.Command {

@@ -86,7 +86,6 @@ var (
 	errStopping     = errors.New("this broker stops")
 	errNoMaster     = errors.New("this broker has no master that accepts messages")
 	errNotAccepting = errors.New("the master accepts no messages now: it starts, hands over or has too few slaves")
-	errOldMaster    = errors.New("this broker is a slave, and its master is too old to take this request from it")
 	errLate         = errors.New("the master has not answered the earlier requests of this connection in time")
 )
 

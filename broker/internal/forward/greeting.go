@@ -25,7 +25,7 @@ const GreetingCode = 22348
 const (
 	fieldClient = "client" // of a greeting: the address of the client
 	fieldProof  = "proof"  // of a greeting and its answer
-	fieldRun    = "run"    // of a greeting: see runOf; release 0.3 sends none
+	fieldRun    = "run"    // of a greeting: see runOf
 	fieldNotRun = "notRun" // of the answer to a write: the master has refused it before it ran
 )
 

@@ -27,7 +27,7 @@ func (c *Client) relayPoll(f *Forwarder, master Master, w write, call *remoting.
 			_ = ticket.Answer(refusal(fmt.Errorf("poll at the master at %s: %w", master.Address, err)))
 		case !isNotRun(answer):
 			f.outage.end()
-			_ = ticket.Answer(forClient(answer)) // fails if the client has left
+			_ = ticket.Answer(answer) // fails if the client has left
 		case time.Since(w.arrived) >= f.o.Hold:
 			f.giveUp(w.Request, errNotAccepting)
 		case ticket.AddMemory(-pollBytes) == nil:

@@ -17,9 +17,9 @@ import (
 // The attribute reserve.time is the number of hours for which a topic keeps its messages. With -1 or 0 it has the age
 // of the store. Source: TopicAttributes, FlatMessageFile.getFileReservedHours.
 //
-// Releases up to 0.3 have stored the attribute without applying it, and RocketMQ applies it to tiered storage only.
+// A store can have the attribute without having applied it: RocketMQ applies it to tiered storage only.
 // Such a value must not begin to delete messages. So the attribute counts only in a topic with the member ageMember,
-// which a request adds when it sets the attribute. Release 0.3 keeps unknown members, and RocketMQ drops them.
+// which a request adds when it sets the attribute. RocketMQ drops unknown members.
 const (
 	ageAttribute = "reserve.time"
 	ageMember    = "warmlogReserveTime"

@@ -183,11 +183,11 @@ func (s Send) End() { s.lock.RUnlock() }
 
 // Lead does the periodic work of a master, until ctx ends with its term.
 func (l *Log) Lead(ctx context.Context) {
-	var announced comparison
+	var last announced
 	for pause := time.Duration(0); wake.Pause(ctx, pause); pause = checkInterval {
 		l.Prepare(ctx)
 		l.expireRequests()
 		l.completeAllBegun(ctx)
-		l.announceChanges(&announced)
+		l.announce(&last)
 	}
 }

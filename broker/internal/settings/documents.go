@@ -64,7 +64,7 @@ func (l *Log) judgeLocked(key Key, from origin) verdict {
 	return undecided
 }
 
-// Document returns a table for [Log.Merge] at other brokers. Earlier releases can merge it, too.
+// Document returns a table for [Log.Merge] at other brokers.
 func (l *Log) Document(name Table) []byte {
 	origins := map[string]origin{}
 	lacksAges := name == Topics && l.o.Tables.AgesLack() != nil // before the table, which is complete first

@@ -12,7 +12,7 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-// queue is the queue of warmlog.JournalTopic with the records. Brokers of all releases keep that topic from clients.
+// queue is the queue of warmlog.JournalTopic with the records. Brokers keep that topic from clients.
 const queue = work.SettingsQueue
 
 // entry is the state of a topic, group or user.

@@ -26,8 +26,7 @@ type table interface {
 
 // sender describes the table of which a document was made.
 type sender struct {
-	// Neither is set for a table of an earlier release that has never changed: its broker may be new.
-	lacksAges, hasAges bool
+	lacksAges, hasAges bool // neither is set unless the table is that of the topics
 }
 
 // admitter decides whether an entry of another broker may replace the present one.
@@ -88,7 +87,6 @@ func (t *typedTable[V]) parse(data []byte) (func(admitter) metadata.Merged, send
 	if theirs.Stamps == nil || theirs.Table == nil { // only a table with records has origins
 		origins = nil
 	}
-	hasAges := !extra.LacksAges && (extra.HasAges || theirs.Version.Timestamp > 0)
 	return func(admit admitter) (m metadata.Merged) {
 		t.edit(func(own *progress.Configs[V]) bool {
 			for name, from := range origins {
@@ -101,14 +99,13 @@ func (t *typedTable[V]) parse(data []byte) (func(admitter) metadata.Merged, send
 			return m.Changed
 		})
 		return m
-	}, sender{lacksAges: extra.LacksAges, hasAges: hasAges}, err
+	}, sender{lacksAges: extra.LacksAges, hasAges: extra.HasAges}, err
 }
 
-// extraMembers are the members that documents have in addition to the files. Earlier releases ignore them.
+// extraMembers are the members that documents have in addition to the files.
 type extraMembers struct {
 	Origins map[string]origin `json:"warmlogOrigins,omitempty"`
 	// LacksAges is set in the topics of a broker that may lack some of their ages, and HasAges in those of any other.
-	// Releases up to 0.5 send no HasAges.
 	LacksAges bool `json:"warmlogLacksAges,omitempty"`
 	HasAges   bool `json:"warmlogHasAges,omitempty"`
 }

@@ -175,7 +175,7 @@ func (c *Cache) newRun(w *Want, floor int64, g *generation.Generation, size int)
 		request.Dispatched, _ = c.store.Bounds()
 	}
 	if w.FirstOnly {
-		request.FirstOnly, request.MaxBytes = true, 1 // a slave of release 0.5 still sends one record
+		request.FirstOnly, request.MaxBytes = true, 1
 	}
 	now := time.Now()
 	return &Run{request: request, generation: g, done: make(chan struct{}), requested: now, used: now}

@@ -72,7 +72,7 @@ type Request struct {
 	// FirstOnly asks only for Answer.First. The source may leave the other fields empty.
 	FirstOnly bool
 	// IsRecord asks for one expired record instead. Offset and Answer.First are then physical offsets, and the request
-	// names no queue. Slaves up to release 0.5 do not know it.
+	// names no queue.
 	IsRecord bool
 }
 

@@ -88,8 +88,8 @@ func (c *Catalog) Load() {
 	}
 }
 
-// CheckFile returns the failure of Load if the open store has records of topics. Earlier releases did not read
-// topics.json at a node, so a program may have a file of its own there. Only the calls of the catalogue fail then.
+// CheckFile returns the failure of Load if the open store has records of topics. Without those, a program may
+// have a topics.json of its own. Only the calls of the catalogue fail then.
 func (c *Catalog) CheckFile(store *warmlog.Store) error {
 	if !parts.Of(store).Queues.HasTopicRecords() {
 		return nil

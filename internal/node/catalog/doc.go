@@ -5,7 +5,7 @@
 // records, in RocketMQ's format. So a node and a broker open each other's stores with the same topics.
 //
 // At a node, every change is such a record, and a [Catalog] applies them. A broker also gets topics without records:
-// from clients, from RocketMQ and from earlier releases. Its package settings therefore fills the same [Topics] itself,
+// from clients, from RocketMQ and from its files. Its package settings therefore fills the same [Topics] itself,
 // and merges them with those of other brokers.
 //
 // Invariants:

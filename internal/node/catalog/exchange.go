@@ -26,7 +26,7 @@ import (
 // A node that lacks records adopts a snapshot at once, also as the master. If the document does not have them, the node
 // replaces it by a request, which each node with a complete table answers.
 
-// Document is the name of the document. Earlier releases pass no document with this prefix to their user.
+// Document is the name of the document. Nodes pass no document with this prefix to their user.
 const Document = "about/topics"
 
 // header is the first line of the document.

@@ -20,12 +20,12 @@ type Limits struct {
 	MaxBytes    int64         `json:"maxBytes,omitempty"`
 }
 
-// own is what an entry has besides the members of RocketMQ. Each entry that a [Catalog] has written has it. Brokers of
-// all releases keep it, and RocketMQ drops it.
+// own is what an entry has besides the members of RocketMQ. Each entry that a [Catalog] has written has it. Brokers keep
+// it, and RocketMQ drops it.
 type own struct {
 	Limits
 	Metadata []byte `json:"metadata,omitempty"`
-	// Queues is the number of queues that a user has set at a node, or 0 if none has. Release 0.6 does not write it.
+	// Queues is the number of queues that a user has set at a node, or 0 if none has. An entry may lack it.
 	Queues *int32 `json:"queues,omitempty"`
 }
 

@@ -10,8 +10,8 @@ import (
 )
 
 // A node that needs its commits on the disks of other nodes adds a request to the table that it sends. Each receiver
-// merges the table, flushes its own, and repeats the request in its next table as a confirmation. Nodes of releases up
-// to 0.3 ignore both. The tables of a group without requests have neither.
+// merges the table, flushes its own, and repeats the request in its next table as a confirmation. The tables of a group
+// without requests have neither.
 
 // request asks the other nodes to flush a table.
 type request struct {

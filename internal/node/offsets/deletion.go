@@ -28,10 +28,10 @@ func (t *Table) RecordOfDeletion(topic, group string) *message.Message {
 
 // FollowDeletion applies a confirmed record of [Table.RecordOfDeletion]. It leaves saving, sending and merging the
 // table to their next turns. The table remembers up to 12,500 deletions, so each of these steps would make a deletion
-// dearer than the last one (BenchmarkDeleteTopicAfterOthers). Only slaves of releases up to 0.4 need the table at once.
+// dearer than the last one (BenchmarkDeleteTopicAfterOthers). Only a slave that has sent no table needs it at once.
 func (t *Table) FollowDeletion() {
 	_, _ = t.catchUp(t.ctx) // a later call tries again, and saves report the error
-	if t.log.IsMaster() && t.hasSlave(func(p *peer) bool { return p == nil || !p.readsRecords }) {
+	if t.log.IsMaster() && t.hasSlaveWithoutTable() {
 		t.Share()
 	}
 }

@@ -15,7 +15,7 @@ import (
 
 // A commit becomes durable by a record, which shares the syncs and the slaves of the log. Where no record can be
 // written or read, the whole table is saved and sent instead: at a slave, on a full disk, while slaves are missing, and
-// with a slave of a release up to 0.4.
+// with a slave that has sent no table.
 
 // FlushAll waits until the earlier commits are as safe as a Flushed append, with the messages below them.
 func (t *Table) FlushAll(ctx context.Context) error { return t.makeDurable(ctx, t.positions.TakeAll) }
@@ -27,7 +27,7 @@ func (t *Table) FlushOne(ctx context.Context, p Position) error {
 
 func (t *Table) makeDurable(ctx context.Context, take func() positions.Changes) error {
 	term := t.log.Term()
-	if !t.log.MayWrite() || t.log.CheckReplicas() != nil || t.awaitsEarlierRelease() {
+	if !t.log.MayWrite() || t.log.CheckReplicas() != nil || t.awaitsSlaveWithoutTable() {
 		return t.options.FlushTable(ctx)
 	}
 	end, err := t.record(ctx, work.Class{Origin: work.Repeatable}, term, take)
@@ -43,7 +43,7 @@ func (t *Table) makeDurable(ctx context.Context, take func() positions.Changes) 
 // recordAll is parts.Groups.RecordAll.
 func (t *Table) recordAll(ctx context.Context, term int64) error {
 	_, err := t.record(ctx, work.Class{Origin: work.Repeatable}, term, t.positions.TakeAll)
-	if errors.Is(err, warmlog.ErrNoSpace) || err == nil && t.awaitsEarlierRelease() {
+	if errors.Is(err, warmlog.ErrNoSpace) || err == nil && t.awaitsSlaveWithoutTable() {
 		return t.options.FlushTable(ctx)
 	}
 	return err
@@ -69,31 +69,25 @@ func (t *Table) record(
 	return end, nil
 }
 
-// awaitsEarlierRelease reports whether appends wait for slaves, of which one may not read records of commits: it is of
-// a release up to 0.4, or has sent no table yet.
-func (t *Table) awaitsEarlierRelease() bool {
-	return t.options.WaitsForSlaves() && t.hasSlave(func(p *peer) bool { return p == nil || !p.readsRecords })
+// awaitsSlaveWithoutTable reports whether appends wait for slaves, of which one has sent no table.
+func (t *Table) awaitsSlaveWithoutTable() bool {
+	return t.options.WaitsForSlaves() && t.hasSlaveWithoutTable()
 }
 
-// hasSlave reports whether a connected slave matches. The argument of match is nil if the slave has sent no table.
-func (t *Table) hasSlave(match func(*peer) bool) bool {
+// hasSlaveWithoutTable reports whether a connected slave has sent no table. It may only copy the log, and so not read
+// the records of commits.
+func (t *Table) hasSlaveWithoutTable() bool {
 	slaves := t.log.Others(nil)
 	t.peersMu.Lock()
 	defer t.peersMu.Unlock()
-	return slices.ContainsFunc(slaves, func(slave replication.Other) bool { return match(t.peers[slave.Name]) })
+	return slices.ContainsFunc(slaves, func(slave replication.Other) bool { return t.peers[slave.Name] == nil })
 }
 
 // beforeTrim is retention.Progress.BeforeTrim. The record precedes that of the trim in the log, so it needs no wait.
 func (t *Table) beforeTrim(ctx context.Context, queues []consumequeue.Named) error {
-	var changes positions.Changes
-	take := func() positions.Changes {
-		changes = t.positions.TakeQueues(queues)
-		return changes
-	}
+	take := func() positions.Changes { return t.positions.TakeQueues(queues) }
 	_, err := t.record(ctx, work.Class{Origin: work.Repeatable, ReplicasOptional: true}, t.log.Term(), take)
-	isEarlierRelease := func(p *peer) bool { return p != nil && !p.readsRecords }
-	needsTable := err != nil || !changes.IsEmpty() && t.hasSlave(isEarlierRelease)
-	if !needsTable || !t.log.MayWrite() { // a slave refuses the trim
+	if err == nil || !t.log.MayWrite() { // a slave refuses the trim
 		return nil
 	}
 	t.Share()

@@ -56,7 +56,7 @@ func (t *Table) Attach(ctx context.Context, log Log, recovered int64) {
 	close(t.attached)
 }
 
-// generationOf returns the present generation of a queue, for an entry of an earlier release, which names none.
+// generationOf returns the present generation of a queue, for an entry that names none.
 func (t *Table) generationOf(e positions.Entry) int64 { return t.log.NewGeneration(e.Topic, e.Queue) }
 
 // Current returns the offsets of all groups. If the log has a new epoch or role, the table follows that first. Do not

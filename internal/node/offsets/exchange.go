@@ -1,7 +1,9 @@
 package offsets
 
 import (
+	"cmp"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -37,19 +39,15 @@ const (
 // dropEarlierDeletions removes the unknown deletions from a table that was sent in an earlier epoch, with the offsets
 // that were committed after them. The deletion of the topic or group may have been abandoned with the rest of that
 // epoch. Otherwise the sender repeats it in the present one.
-func (t *Table) dropEarlierDeletions(table *progress.Offsets, members map[string]json.RawMessage) {
+func (t *Table) dropEarlierDeletions(table *progress.Offsets, members map[string]json.RawMessage, sent int64) {
 	var extension map[string]json.RawMessage
-	var sent int64
-	if json.Unmarshal(members[epochMember], &sent) != nil {
-		return // of an earlier release
-	}
 	var deleted map[progress.Key]int64
 	if json.Unmarshal(members[positionsMember], &extension) != nil ||
 		json.Unmarshal(extension["deleted"], &deleted) != nil {
 		return
 	}
 	var source positions.Source
-	_ = json.Unmarshal(extension["log"], &source) // releases up to 0.4 send none
+	_ = json.Unmarshal(extension["log"], &source) // without one, only the number of the epoch decides
 	if !isEarlier(sent, source.Epochs, t.log.History().Last()) {
 		return
 	}
@@ -77,8 +75,7 @@ func isEarlier(sent int64, history positions.History, present positions.Epoch) b
 
 // peer is what remains of the last table of another node.
 type peer struct {
-	marks        map[Position]mark // see Table.Agrees
-	readsRecords bool
+	marks map[Position]mark // see Table.Agrees
 	// early are the entries whose results or deletions this log has not reached yet, in an epoch.
 	early []positions.Entry
 	epoch positions.Epoch
@@ -99,10 +96,12 @@ func (t *Table) mergeLocked(node string, text []byte) error {
 		return err
 	}
 	var members map[string]json.RawMessage
-	_ = json.Unmarshal(theirs.Rest, &members) // a table of RocketMQ has none
-	t.dropEarlierDeletions(theirs, members)
-	sender, shown := &peer{marks: map[Position]mark{}}, positions.NoFork.Epoch
-	_ = json.Unmarshal(members[epochMember], &shown) // earlier releases send none
+	var shown int64
+	if json.Unmarshal(theirs.Rest, &members) != nil || json.Unmarshal(members[epochMember], &shown) != nil {
+		return fmt.Errorf("the offsets of %q name no epoch", node)
+	}
+	t.dropEarlierDeletions(theirs, members, shown)
+	sender := &peer{marks: map[Position]mark{}}
 	if err := t.mergeTable(theirs, sender, shown); err != nil {
 		return err
 	}
@@ -128,10 +127,7 @@ func (t *Table) mergeTable(theirs *progress.Offsets, sender *peer, shown int64) 
 	t.log.CompleteDeletions()
 	sender.epoch = history.Last()
 	t.wake(t.positions.Merge(theirs, func(source *positions.Source) positions.Filters {
-		if sender.readsRecords = source != nil; source == nil {
-			return positions.Filters{Entries: t.filterEarlierRelease, Seen: sender.note}
-		}
-		fork := history.ForkFrom(source.Epochs)
+		fork := history.ForkFrom(cmp.Or(source, &positions.Source{}).Epochs)
 		filter := func(e positions.Entry, own *positions.Entry) (positions.Entry, bool) {
 			if reach(e) > fork.Physical || t.isOfAbandonedDeletion(fork, e) {
 				return e, false
@@ -160,17 +156,6 @@ func (t *Table) mergeTable(theirs *progress.Offsets, sender *peer, shown int64) 
 // the end of an epoch that the other node has not passed.
 func (t *Table) cannotFit(e positions.Entry, fork positions.Fork, shown int64) bool {
 	return e.Epoch >= fork.Epoch && t.log.IsOnlyAtSources(fork.Physical) || e.Epoch >= shown && t.log.LacksEnd(e.Epoch)
-}
-
-// filterEarlierRelease is the filter for a node of a release up to 0.4. Its entries name no generation, so a master
-// takes only a later stamp as a sign that they have followed a deletion.
-func (t *Table) filterEarlierRelease(e positions.Entry, own *positions.Entry) (positions.Entry, bool) {
-	if own == nil {
-		e.Generation = t.generationOf(e)
-		return e, true
-	}
-	e.Generation = own.Generation
-	return e, own.Move != positions.Replaced || e.Stamp > own.Stamp || !t.log.MayWrite()
 }
 
 // MergeAgain merges the last tables of the connected nodes again. It is for a table that has left some of their entries

@@ -17,7 +17,7 @@ import (
 const recordVersion = 1
 
 // flagDecides is the message flag of a record whose deletion holds only in a log that has confirmed it. The deletions
-// in other records have taken effect before. Release 0.5 ignores the flag.
+// in other records have taken effect before.
 const flagDecides = 1
 
 // itemKind is the first byte of an item.

@@ -55,7 +55,7 @@ func (t *Table) commitResults(ctx context.Context, c parts.Commit, batch parts.B
 		return err
 	}
 	if isRecorded {
-		if err := batch.Wait(); err != nil || !batch.IsFlushed || !t.awaitsEarlierRelease() {
+		if err := batch.Wait(); err != nil || !batch.IsFlushed || !t.awaitsSlaveWithoutTable() {
 			return err
 		}
 	}

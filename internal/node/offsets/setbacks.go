@@ -63,8 +63,7 @@ func (t *Table) secureAtMaster(ctx context.Context) {
 	var confirms bool
 	for _, master := range t.log.Others(nil) {
 		t.peersMu.Lock()
-		p := t.peers[master.Name]
-		confirms = master.Connected && p != nil && p.readsRecords // earlier releases have no TrimConsumed
+		confirms = master.Connected && t.peers[master.Name] != nil
 		t.peersMu.Unlock()
 	}
 	if !confirms {

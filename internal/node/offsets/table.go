@@ -27,7 +27,7 @@
 //   - results.go commits together with results, for the root's commit.go. gaps.go has the ranges without messages
 //     that such a commit may pass.
 //   - newcomers.go stores where a new group begins.
-//   - deletion.go handles the deletion of a topic, and unrecorded.go those of releases up to 0.5.
+//   - deletion.go handles the deletion of a topic, and unrecorded.go those without a record.
 //
 // Locks are taken in this order: Table.saving, Table.mergeMu or the turns; Table.recordMu, Table.followMu or
 // Table.sizeMu; the lock of progress.Consumers; the locks of the store, or claims.mu and then the lock of a watcher.

@@ -5,7 +5,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/positions"
 )
 
-// This file is for the deletions of releases up to 0.5, which have no record.
+// This file is for the deletions that have no record in the log.
 
 // WithdrawDeletions implements [parts.Groups]. The groups get their offsets from the other nodes again. The file
 // changes first: once the tombstones are gone, nothing shows that the deletion of those offsets is abandoned.

@@ -19,18 +19,10 @@ type detours struct {
 
 	// At a slave.
 	reported refusals
-
-	// At a master, for slaves that report no refusals.
-	expected recentPulls // should arrive at such a slave; one that arrives here was not served there
-	inferred refusals
 }
 
-// How long the master avoids a slave. The next attempt costs the consumer one round trip if the slave reports refusals,
-// and otherwise RetryDelay.
-const (
-	reportedFor = 10 * time.Second
-	inferredFor = time.Minute
-)
+// reportedFor is how long the master avoids a slave. The next attempt costs the consumer one round trip.
+const reportedFor = 10 * time.Second
 
 // reportRefusal makes the master keep the consumer of a pull away from this slave.
 func (r *Router) reportRefusal(id PullID) {
@@ -74,23 +66,10 @@ func (r *Router) lacksEntries(p *Pull, batch *getmessage.Batch) bool {
 
 // markRefusing marks the slaves of this master as not readable that have refused the consumer of a pull.
 func (r *Router) markRefusing(slaves []routing.Peer, id PullID) {
-	if r.detours.expected.contains(id) {
-		r.detours.inferred.add(id, inferredFor)
-	}
 	key := id.consumer()
 	for i, slave := range slaves {
-		info := r.Slave(slave.ID)
-		_, reported := slices.BinarySearch(info.Refused, key)
-		if reported || info.omitsRefusals() && r.detours.inferred.contains(key) {
+		if _, reported := slices.BinarySearch(r.Slave(slave.ID).Refused, key); reported {
 			slaves[i].Readable = false
 		}
-	}
-}
-
-// expectAt notes that this master sends the consumer of a pull to a slave, for the queue offset next.
-func (r *Router) expectAt(slave int64, id PullID, next int64) {
-	if info := r.Slave(slave); info.omitsRefusals() {
-		id.Offset = next
-		r.detours.expected.add(id)
 	}
 }

@@ -121,7 +121,7 @@ func (r *Router) Earlier() (best Earlier, ok bool) {
 	for _, o := range older {
 		if !o.IsConnected && o.Name != "" {
 			info := r.others.known()[ID(o.Name)]
-			info.Name, info.Start, info.Supplies = o.Name, o.Start, o.Supplies
+			info.Name, info.Start = o.Name, o.Start
 			offer(Earlier{Info: info, IsKeeper: true})
 		}
 	}
@@ -185,8 +185,7 @@ func (r *Router) sendToKeeper(
 	isAwaited := batch.Status == getmessage.OffsetFoundNull
 	skips := batch.Status == getmessage.OffsetTooSmall
 	canMove := ok && slave.IsKeeper && !p.Stays
-	mustGo := skips && canMove && !slave.Supplies // only the consumer itself can ask a keeper of release 0.4
-	if isAwaited || mustGo {
+	if isAwaited {
 		batch.NextOffset = p.Request.Offset
 		answer, reason = routing.Answer{Code: routing.PullRetryImmediately, Broker: routing.MasterID}, AwaitsKeeper
 	} else if skips {

@@ -21,24 +21,23 @@ type Info struct {
 	Start         int64  `json:"start,omitempty"` // physical offset where its log begins
 	// Refused lists the consumers that it cannot serve, in ascending order: see detours.
 	Refused []consumerKey `json:"refused,omitempty"`
-	// Reports is set if it sends Start and Refused. Older releases do not.
-	Reports bool `json:"reports,omitempty"`
-	// Keeps is set if it can be a keeper: see expired.go. Older releases cannot.
+	// Keeps is set if it can be a keeper: see expired.go.
 	Keeps bool `json:"keeps,omitempty"`
-	// Supplies is set if its master can fetch records from it. Releases up to 0.4 send none.
+	// Reports and Supplies are always set. Without them, release 0.7 expects no Refused, and fetches no records.
+	Reports  bool `json:"reports,omitempty"`
 	Supplies bool `json:"supplies,omitempty"`
 	// KeeperStart is the Start of the keeper of a master; nil: it has none.
 	KeeperStart *int64 `json:"keeperStart,omitempty"`
-	// Limits are those of its retention, and Nodes is its table of sources. Releases up to 0.5 send neither.
+	// Limits are those of its retention, and Nodes is its table of sources.
 	Limits *sources.Limits `json:"limits,omitempty"`
 	Nodes  []sources.Node  `json:"nodes,omitempty"`
-	// Store is the ID of its store, and FormerNames are the names that this has had. Releases up to 0.5 send neither.
+	// Store is the ID of its store, and FormerNames are the names that this has had.
 	Store       string   `json:"store,omitempty"`
 	FormerNames []string `json:"formerNames,omitempty"`
 	// Token is a random text of its process. By it the other nodes prove at its address for clients that they take
-	// part in replication. Older releases have none.
+	// part in replication.
 	Token string `json:"token,omitempty"`
-	// Verdicts tells where its consumers read. Older releases send none.
+	// Verdicts tells where its consumers read.
 	Verdicts *Report `json:"verdicts,omitempty"`
 
 	// Host is set for a foreign slave, which is a RocketMQ broker and sends no documents. Its connections for the log
@@ -52,9 +51,6 @@ func (i *Info) replaces(other *Info) bool {
 	return i.Store == other.Store && slices.Contains(i.FormerNames, other.Name) &&
 		!slices.Contains(other.FormerNames, i.Name) // after a move back, either may be the later one
 }
-
-// omitsRefusals reports whether a slave returns refused consumers to the master without reporting them.
-func (i *Info) omitsRefusals() bool { return !i.Reports && i.Host == "" }
 
 // foreignEnd returns the minimum end of the log of a foreign slave: that of all connections from its host.
 func (i *Info) foreignEnd(nodes []replication.Other) (end int64, connected bool) {

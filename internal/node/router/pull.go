@@ -132,8 +132,6 @@ func (r *Router) Decide(p *Pull, batch *getmessage.Batch) Verdict {
 		if answer.Broker == routing.MasterID {
 			reason = Handover
 		}
-	} else if answer.Broker != routing.MasterID && r.store.Role() == getmessage.Master {
-		r.expectAt(answer.Broker, p.ID, batch.NextOffset)
 	}
 	leaves := r.reportResult(p, batch, answer)
 	if reason == Expired && r.detours.returned.add(p.ID) { // else the consumer has come back, and is delayed

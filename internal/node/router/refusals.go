@@ -50,11 +50,6 @@ func (r *recentPulls) toggle(id PullID) bool {
 	return !r[hash%uint64(len(r))].CompareAndSwap(hash, 0) && r.add(id)
 }
 
-func (r *recentPulls) contains(id PullID) bool {
-	hash := maphash.Comparable(pullSeed, id)
-	return r[hash%uint64(len(r))].Load() == hash
-}
-
 // maxRefusals limits the entries of refusals. A consumer without an entry is sent to the slave in vain, and returns.
 const maxRefusals = 1024
 
@@ -95,13 +90,6 @@ func (r *refusals) remove(id PullID) bool {
 	}
 	delete(r.all, key)
 	return true
-}
-
-func (r *refusals) contains(key consumerKey) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	_, known := r.all[key]
-	return known
 }
 
 // expire removes old refusals, so that their consumers try the slave again.

@@ -2,6 +2,7 @@ package router
 
 import (
 	"net/netip"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -16,14 +17,14 @@ func TestRefusalAppliesToOneHostUntilItsQueueIsServed(t *testing.T) {
 	r.add(refused, time.Hour)
 	r.expire(time.Now())
 	r.remove(otherQueue)
-	if !r.contains(otherQueue.consumer()) {
+	if !slices.Contains(r.consumers(), otherQueue.consumer()) {
 		t.Error("the refusal does not apply to another queue and connection of the host")
 	}
-	if r.contains(otherHost.consumer()) {
+	if slices.Contains(r.consumers(), otherHost.consumer()) {
 		t.Error("the refusal applies to another host")
 	}
 	r.remove(refused)
-	if r.contains(refused.consumer()) {
+	if slices.Contains(r.consumers(), refused.consumer()) {
 		t.Error("the refusal remains after its queue was served")
 	}
 }

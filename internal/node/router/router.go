@@ -164,7 +164,6 @@ func (r *Router) storeID() string {
 // begins after retention, and all nodes get the new verdicts.
 func (r *Router) Refresh(now time.Time) {
 	r.detours.reported.expire(now)
-	r.detours.inferred.expire(now)
 	r.expiries.refresh(now, r.Leads(), r.replication.Others(nil))
 	r.refreshSources()
 	r.verdicts.tick(now)
@@ -198,7 +197,7 @@ func (r *Router) receiveInfo(d replication.Document) error {
 	if err != nil {
 		return fmt.Errorf("id of the node: %w", err)
 	}
-	info := Info{Name: BrokerName(id)} // earlier releases send no name
+	var info Info
 	if err := json.Unmarshal(d.Data, &info); err != nil {
 		return err
 	}

@@ -41,12 +41,12 @@ func TestDifferentNamesHaveDifferentIDs(t *testing.T) {
 	}
 }
 
-func TestInfoOfAnEarlierReleaseGetsTheNameOfItsID(t *testing.T) {
+func TestInvalidInfoIsRefused(t *testing.T) {
 	var r Router
-	if err := r.receiveInfo(replication.Document{Name: "about/2", Data: []byte(`{"read":true}`)}); err != nil {
+	if err := r.receiveInfo(replication.Document{Name: "about/2", Data: []byte(`{"name":"b"}`)}); err != nil {
 		t.Fatal(err)
 	}
-	if info := r.Known()[2]; info.Name != "broker-2" || !info.Readable || !info.omitsRefusals() {
+	if info := r.Known()[2]; info.Name != "b" {
 		t.Errorf("the Info is %+v", info)
 	}
 	for name, data := range map[string]string{"about/x": "{}", "about/3": "{"} {

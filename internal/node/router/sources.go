@@ -45,7 +45,7 @@ func (r *Router) limits() sources.Limits {
 }
 
 func (i *Info) description() sources.Description {
-	d := sources.Description{Name: i.Name, ID: i.Store, Start: i.Start, Supplies: i.Supplies && i.Readable && i.Keeps}
+	d := sources.Description{Name: i.Name, ID: i.Store, Start: i.Start, Supplies: i.Readable && i.Keeps}
 	if i.Limits != nil {
 		d.Limits, d.HasLimits = *i.Limits, true
 	}
@@ -110,8 +110,8 @@ func (r *Router) refreshSources() {
 	r.sources.Refresh()
 }
 
-// reportPrefix begins the name of the document with the [sources.Report] of a node, whose name follows. Earlier
-// releases pass no document with aboutPrefix to their user, and it sorts after each Info.
+// reportPrefix begins the name of the document with the [sources.Report] of a node, whose name follows. Nodes
+// pass no document with aboutPrefix to their user, and it sorts after each Info.
 const reportPrefix = aboutPrefix + "queues/"
 
 func (r *Router) receiveReport(d replication.Document) error {
@@ -139,9 +139,6 @@ func (r *Router) report(ctx context.Context, last *reported) {
 	now := reported{logMin: r.parts.Log.Min(), rewind: r.parts.Queues.LastRewind()}
 	isDue := now.logMin != last.logMin || now.rewind != last.rewind || last.at == 0
 	for _, n := range r.sources.List() {
-		if !n.HasLimits && n.Standing != sources.GivenUp { // release 0.5 would log an error for the document
-			return
-		}
 		isDue = isDue || n.Start > last.at && n.Start <= r.parts.Queues.Dispatched()
 	}
 	began := time.Now()

@@ -32,11 +32,11 @@ func (w *warning) isDue(now time.Time) bool {
 // them.
 func (r *Router) WarnSkipped(p offsets.Position, from, to int64) {
 	slave, ok := r.Earlier()
-	if !ok || slave.IsKeeper && slave.Supplies || !r.skipped.isDue(time.Now()) {
+	if !ok || slave.IsKeeper || !r.skipped.isDue(time.Now()) {
 		return
 	}
 	r.options.Logger.Warn("a consumer skips messages that a slave may still have: "+
-		"reading from slaves is off, the routing lacks the rule able, or the slave runs an earlier release",
+		"reading from slaves is off, the routing lacks the rule able, or the slave is a RocketMQ broker",
 		"group", p.Group, "topic", p.Topic, "queue", p.Queue, "from", from, "to", to, "slave", slave.ClientAddress)
 }
 

@@ -85,7 +85,7 @@ func (f *Fetcher) holdersOf(ctx context.Context, request *remote.Request) (all [
 	if request.IsRecord {
 		for _, o := range f.queues.Sources().Older() {
 			mayHave := o.Start <= request.Offset || o.Direct != nil
-			if o.First = min(o.Start, request.Offset); mayHave && (o.HasLimits || o.Name == "") {
+			if o.First = min(o.Start, request.Offset); mayHave {
 				all = append(all, o)
 			}
 		}

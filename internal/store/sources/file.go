@@ -23,7 +23,7 @@ type saved struct {
 type savedNode struct {
 	Node
 	Report    Report `json:"report"`
-	LacksFrom int64  `json:"lacksFrom,omitempty"` // release 0.6 drops it
+	LacksFrom int64  `json:"lacksFrom,omitempty"`
 }
 
 func (t *Table) file() layout.Sealed {

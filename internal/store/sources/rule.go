@@ -22,9 +22,9 @@ type Limits struct {
 type Description struct {
 	Name  string `json:"name"`
 	Start int64  `json:"start"` // physical offset where its log begins
-	// ID identifies its store, which may return under another name. Releases up to 0.5 send none.
+	// ID identifies its store, which may return under another name. A saved entry may lack it.
 	ID string `json:"id,omitempty"`
-	// Limits count only with HasLimits. Releases up to 0.5 send none.
+	// Limits count only with HasLimits. A saved entry may lack them.
 	Limits    Limits `json:"limits,omitzero"`
 	HasLimits bool   `json:"hasLimits,omitempty"`
 	// Supplies is set if a master can fetch its records.
@@ -39,10 +39,10 @@ type Node struct {
 	Round int64 `json:"round,omitempty"`
 	// End is the physical offset that the log of an absent source had reached, or 0.
 	End int64 `json:"end,omitempty"`
-	// IsAbsent is set if the master has no connection with it. Releases up to 0.6 do not set it.
+	// IsAbsent is set if the master has no connection with it.
 	IsAbsent bool `json:"absent,omitempty"`
 	// Commit is the last change of the archive whose record it is known to have. IsExpected is set if it counts as
-	// given up only because it has long been absent. Releases up to 0.6 drop both: see archive.go.
+	// given up only because it has long been absent: see archive.go.
 	Commit     int64 `json:"commit,omitempty"`
 	IsExpected bool  `json:"expected,omitempty"`
 }

@@ -34,8 +34,8 @@ func TestOnlyANodeThatKeepsMuchMoreIsASource(t *testing.T) {
 		"half as much again":              {logOf(150, Limits{Bytes: 150 * gib}), logOf(100, small), false},
 		"two more segments":               {logOf(4, Limits{Bytes: 4 * gib}), logOf(2, Limits{Bytes: 2 * gib}), false},
 		"neither has limits":              {logOf(900, Limits{}), logOf(1, Limits{}), false},
-		"release 0.5 with a long log":     {old(300), logOf(100, small), true},
-		"release 0.5 with a similar log":  {old(103), logOf(100, small), false},
+		"no limits, and a long log":       {old(300), logOf(100, small), true},
+		"no limits, and a similar log":    {old(103), logOf(100, small), false},
 	} {
 		if got := terabyte.keepsMore(c.node, c.other); got != c.want {
 			t.Errorf("%s: %v", name, got)

@@ -225,7 +225,7 @@ func (t *Table) describeLocked(d Description) *entry {
 	if d.Start < e.Start || !e.IsStore(d.ID) { // it has another disk
 		e.firsts = firsts{}
 	}
-	d.ID = cmp.Or(d.ID, e.ID) // only the connection shows that of a slave of release 0.5
+	d.ID = cmp.Or(d.ID, e.ID)
 	if e.Standing != Source { // saves a group without a source a write for each segment
 		e.Start = d.Start
 	}
