@@ -21,6 +21,7 @@ import (
 	"github.com/warmlog/warmlog/internal/broker/config"
 	"github.com/warmlog/warmlog/internal/broker/takeover"
 	"github.com/warmlog/warmlog/internal/node/catalog"
+	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/node/lifecycle"
 	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -54,6 +55,7 @@ type Broker struct {
 	offsets        *offsets.Offsets
 	cluster        *cluster.Cluster
 	scheduler      *schedule.Scheduler
+	journal        *journal.Journal // of scheduler
 	transactions   *transaction.Coordinator
 	importer       *takeover.Importer
 	pops           *pop.Service

@@ -12,7 +12,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/pop"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/node/workqueue"
 )
 
 const (
@@ -33,14 +33,14 @@ func setHandle(answer *remoting.Command, at time.Time, invisible time.Duration, 
 
 // parseLease returns the lease of a request with a receipt handle. A handle begins with an offset and the three fields
 // of setHandle. Source: ExtraInfoUtil.
-func parseLease(h *protocol.Header) (pop.Target, group.Lease) {
+func parseLease(h *protocol.Header) (pop.Target, workqueue.Lease) {
 	t := parsePopTarget(h)
 	handle := h.String("extraInfo")
 	token := ""
 	if parts := strings.Fields(handle[:min(len(handle), maxHandle)]); len(parts) > 3 {
 		token = parts[3]
 	}
-	return t, group.Lease{
+	return t, workqueue.Lease{
 		Topic:   t.Topic,
 		QueueID: t.Queue,
 		Offset:  h.Int64("offset"),
@@ -56,7 +56,7 @@ func (b *Broker) ack(r *remoting.Request, _ *remoting.Command) error {
 	if h.Err != nil {
 		return h.Err
 	}
-	if err := b.pops.Ack(b.ctx, t, lease); !errors.Is(err, group.ErrStale) {
+	if err := b.pops.Ack(b.ctx, t, lease); !errors.Is(err, workqueue.ErrStale) {
 		return err
 	}
 	low, high, err := b.offsets.Bounds(t.Topic, t.Queue)
@@ -121,7 +121,7 @@ func (b *Broker) batchAck(r *remoting.Request, _ *remoting.Command) error {
 	if err := r.Ticket().AddMemory(n * ackBytes); err != nil {
 		return err
 	}
-	queues := map[pop.Target][]group.Lease{}
+	queues := map[pop.Target][]workqueue.Lease{}
 	for _, a := range body.Acks {
 		t := pop.Target{Group: a.Group, Topic: pop.TopicOfKind(a.Retry, a.Group, a.Topic), Queue: a.Queue}
 		if _, exists := b.tables.Topic(t.Topic); !exists && t.Topic != a.Topic { // an old handle
@@ -129,14 +129,14 @@ func (b *Broker) batchAck(r *remoting.Request, _ *remoting.Command) error {
 		}
 		for i := range 8 * len(a.Bits) {
 			if a.Bits[i/8]>>(i%8)&1 != 0 {
-				lease := group.Lease{Topic: t.Topic, QueueID: a.Queue, Offset: a.Start + int64(i), Token: a.Token}
+				lease := workqueue.Lease{Topic: t.Topic, QueueID: a.Queue, Offset: a.Start + int64(i), Token: a.Token}
 				queues[t] = append(queues[t], lease)
 			}
 		}
 	}
 	var failure error
 	for t, leases := range queues {
-		if err := b.pops.Ack(b.ctx, t, leases...); !errors.Is(err, group.ErrStale) {
+		if err := b.pops.Ack(b.ctx, t, leases...); !errors.Is(err, workqueue.ErrStale) {
 			failure = cmp.Or(failure, err)
 		}
 	}
@@ -154,7 +154,7 @@ func (b *Broker) changeInvisibleTime(r *remoting.Request, answer *remoting.Comma
 	}
 	setHandle(answer, b.store.Now(), invisible, lease.Token) // clients decode the fields of errors, too
 	err := b.pops.Extend(b.ctx, t, lease, invisible)
-	if errors.Is(err, group.ErrStale) {
+	if errors.Is(err, workqueue.ErrStale) {
 		return protocol.Refuse(remoting.NoMessage, "%v", err)
 	}
 	return err

@@ -31,7 +31,7 @@ const (
 func (b *Broker) newPops() *pop.Service {
 	return pop.New(pop.Options{
 		Store:         b.store,
-		Scheduler:     b.scheduler,
+		Journal:       b.journal,
 		Tables:        b.tables,
 		Traffic:       b.traffic,
 		Logger:        b.o.Logger,

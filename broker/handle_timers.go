@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/node/journal"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule"
 )
@@ -126,7 +127,7 @@ func (b *Broker) recall(r *remoting.Request, answer *remoting.Command) error {
 // cancelTimers cancels the waiting messages of a handle.
 func (b *Broker) cancelTimers(h recallHandle) (cancelled bool, err error) {
 	// The search misses messages above the high watermark, and those that a starting master has yet to copy.
-	if err := b.scheduler.Journal().Commit(b.ctx, func(*journal.State) error { return nil }); err != nil {
+	if err := b.journal.Commit(b.ctx, work.Class{}, func(*journal.State) error { return nil }); err != nil {
 		return false, err
 	}
 	if err := b.awaitImport(); err != nil {

@@ -31,7 +31,7 @@ func (b *Broker) openTransactions() (err error) {
 		BrokerName: b.o.Name,
 		Host:       b.host,
 		Store:      b.store,
-		Scheduler:  b.scheduler,
+		Journal:    b.journal,
 		Tables:     b.tables,
 		Producers:  b.producers,
 		Logger:     b.o.Logger,

@@ -16,6 +16,7 @@ import (
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/node/offsets"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/schedule"
 )
@@ -176,7 +177,7 @@ var timerRows = journal.Key{Kind: journal.Timers}
 
 // countTimers returns the number of waiting timer messages, or 0 if this broker does not know them, as a slave.
 func (b *Broker) countTimers() (n int) {
-	_ = b.scheduler.Journal().Do(b.ctx, func(st *journal.State) error {
+	_ = b.journal.Do(b.ctx, work.Class{}, func(st *journal.State) error {
 		n = st.Table(timerRows).Len()
 		return nil
 	})
@@ -186,7 +187,7 @@ func (b *Broker) countTimers() (n int) {
 
 // endedTimers returns those of some timer messages that do not wait at this broker.
 func (b *Broker) endedTimers(ids []schedule.ID) []schedule.ID {
-	_ = b.scheduler.Journal().Do(b.ctx, func(st *journal.State) error { // fails at a slave, which has none
+	_ = b.journal.Do(b.ctx, work.Class{}, func(st *journal.State) error { // fails at a slave, which has none
 		ids = slices.DeleteFunc(ids, func(id schedule.ID) bool {
 			_, waits := st.Table(timerRows).Get(int64(id))
 			return waits

@@ -22,6 +22,7 @@ import (
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/broker/config"
+	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/node/lifecycle"
 	nodeoffsets "github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/node/router"
@@ -305,6 +306,7 @@ func (b *Broker) openScheduler() (err error) {
 	o.Levels = schedule.Levels{Delays: b.o.DelayLevels, Load: b.tables.Delayed, Save: b.tables.SetDelayed}
 	o.Logger = b.o.Logger
 	b.scheduler, err = schedule.Open(b.store, o)
+	b.journal = journal.Find(b.store)
 	return err
 }
 

@@ -248,8 +248,11 @@ func TestWorkQueueRepeatsAndSeeksInTheHistory(t *testing.T) {
 		_, err := workers.Extend(t.Context(), batch.Leases[0], 0)
 		storetest.Must(t, err)
 		takes(0, 2)
-		if count, oldest, err := workers.Backlog(t.Context(), topic, 0); count != historyMessages || oldest != 0 {
-			t.Errorf("a backlog of %d from %d on: %v", count, oldest, err)
+		if lags, err := workers.Lags(t.Context()); len(lags) != 1 || lags[0].Messages() != historyMessages {
+			t.Errorf("the lags are %+v: %v", lags, err)
+		}
+		if at, err := workers.Position(t.Context(), topic, 0); at.Oldest != 0 || err != nil {
+			t.Errorf("the position is %+v: %v", at, err)
 		}
 		for _, offset := range []int64{historyMessages - 1, 300, workqueue.First} {
 			storetest.Must(t, workers.Seek(t.Context(), topic, 0, offset))

@@ -12,7 +12,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
-	workqueue "github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/node/workqueue"
 	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -44,7 +44,7 @@ func newCallee(t *testing.T) *callee {
 	var err error
 	c.scheduler, err = schedule.Open(c.Store(), schedule.Options{})
 	storetest.Must(t, err)
-	c.workers, err = workqueue.Open(c.scheduler, group, workqueue.Options{Topics: []string{topic}, AckWait: forever})
+	c.workers, err = workqueue.Open(c.Store(), group, workqueue.Options{Topics: []string{topic}, AckWait: forever})
 	storetest.Must(t, err)
 	var b workqueue.Batch
 	defer b.Release()
@@ -165,7 +165,7 @@ func (c *callee) namingCalls(ctx context.Context, name string) map[string]func()
 		"GiveUpSource":      func() error { return errorOf(c.GiveUpSource(ctx, name)) },
 		"ShareDocument":     func() error { return c.Replication().ShareDocument(replication.Document{Name: name}) },
 
-		"group.Open": func() error { return errorOf(workqueue.Open(c.scheduler, name, workqueue.Options{})) },
+		"group.Open": func() error { return errorOf(workqueue.Open(c.Store(), name, workqueue.Options{})) },
 		"Ack":        func() error { return g.Ack(ctx, workqueue.Lease{Topic: name}) },
 		"Seek":       func() error { return g.Seek(ctx, name, 0, 0) },
 		"Complete":   func() error { return g.Complete(ctx, name, 0, 0, nil) },

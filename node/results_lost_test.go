@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
-	workqueue "github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/node/workqueue"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
@@ -145,8 +145,10 @@ func TestWorkQueueStoresResultsWithTheKeyOfTheirInput(t *testing.T) {
 		m := newMember(t, "a", deduplicating).open()
 		m.putLine("a b c")
 		m.putLine("d")
-		scheduler, workers := m.openWorkers()
+		scheduler, _ := m.openWorkers()
 		defer func() { storetest.Must(t, scheduler.Close()) }()
+		workers, err := workqueue.Open(m.Store(), group, workqueue.Options{Topics: []string{topic}})
+		storetest.Must(t, err)
 		var b workqueue.Batch
 		defer b.Release()
 		storetest.Must(t, workers.Pull(t.Context(), 2, &b))

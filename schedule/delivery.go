@@ -10,7 +10,6 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -98,7 +97,7 @@ func (s *Scheduler) run() (more bool) {
 	levelDue, levelErr := s.deliverLevels(now)
 	// The wait limits the deliveries that are not durable. They stay in the log if it fails.
 	var postponed error
-	_ = s.journal.Commit(s.ctx, func(st *journal.State) error {
+	_ = s.journal.Commit(s.ctx, work.Class{}, func(st *journal.State) error {
 		postponed = st.Postponed()
 		return nil
 	})
@@ -121,7 +120,7 @@ func (s *Scheduler) run() (more bool) {
 func (s *Scheduler) deliverTimers(now int64) (due int64, err error) {
 	due = now
 	for i := 0; i < maxRun && due <= now; i++ {
-		err := s.journal.Do(s.ctx, func(st *journal.State) error {
+		err := s.journal.Do(s.ctx, work.Class{}, func(st *journal.State) error {
 			now = min(now, s.store.Now().UnixMilli()) // the journal may just have followed a step back
 			row, ok := st.Table(timers).First()
 			if due = row.Due; !ok {
@@ -149,7 +148,7 @@ func (s *Scheduler) deliverTimer(st *journal.State, row journal.Row, now int64) 
 	case m != nil && m.Validate(false) != nil:
 		err = s.giveUp(st, v.PhysicalOffset(), m, mark, m.Validate(false))
 	default: // a store with other options may accept a message that this one refuses
-		err = private.Of(st).Write(s.ctx, work.Class{Origin: work.Owed}, m, mark)
+		err = st.Write(s.ctx, work.Class{Origin: work.Owed}, m, mark)
 	}
 	if err == nil || concernsAll(err) {
 		return err
@@ -170,7 +169,7 @@ func concernsAll(err error) bool {
 // deliver appends a message of a delay level, which may be nil, with the change that marks it as delivered. If that
 // message alone fails, it becomes a timer, so that it does not block its level.
 func (s *Scheduler) deliver(st *journal.State, m *message.Message, mark journal.Change) error {
-	err := private.Of(st).Write(s.ctx, work.Class{Origin: work.Owed}, m, mark)
+	err := st.Write(s.ctx, work.Class{Origin: work.Owed}, m, mark)
 	if err == nil || m == nil || concernsAll(err) {
 		return err
 	}
@@ -197,7 +196,7 @@ func (s *Scheduler) keepAsTimer(st *journal.State, m *message.Message, mark jour
 	redirect(&waiting, warmlog.JournalTopic, work.CopyQueue)
 	setProperty(&waiting, journal.PropSource, strconv.FormatInt(row.ID, 10))
 	attach := journal.Change{Op: journal.Attach, Key: timers, Row: row}
-	return private.Of(st).Write(s.ctx, work.Class{Origin: work.Accepted}, &waiting, attach, mark)
+	return st.Write(s.ctx, work.Class{Origin: work.Accepted}, &waiting, attach, mark)
 }
 
 // placeOf returns the physical offset at which a message of a delay level has waited, or -1.
@@ -212,7 +211,7 @@ func placeOf(m *message.Message) int64 {
 
 // giveUp marks the message at a physical offset as delivered, and reports its loss.
 func (s *Scheduler) giveUp(st *journal.State, at int64, m *message.Message, mark journal.Change, cause error) error {
-	if err := private.Of(st).Write(s.ctx, work.Class{Origin: work.Owed}, nil, mark); err != nil {
+	if err := st.Write(s.ctx, work.Class{Origin: work.Owed}, nil, mark); err != nil {
 		return err
 	}
 	what := fmt.Sprintf("waiting message for %.255q/%d", m.Topic, m.QueueID)

@@ -7,7 +7,6 @@ import (
 	"strconv"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
@@ -197,14 +196,14 @@ func (s *Scheduler) copyLevel(ctx context.Context, class work.Class, l *level, b
 		}
 		return true, s.changeLevel(l, func(st *journal.State) error {
 			if to := restore(d.record); d.physical < st.Generation(to.Topic, to.QueueID) {
-				return private.Of(st).Write(ctx, class, nil, l.moveTo(l.next+1))
+				return st.Write(ctx, class, nil, l.moveTo(l.next+1))
 			}
 			if s.countCopies(st) >= s.o.MaxWaiting {
 				return fmt.Errorf("%w: Options.MaxWaiting is %d", ErrFull, s.o.MaxWaiting)
 			}
 			row := journal.Row{ID: d.physical, Value: d.physical, Token: d.stored}
 			attach := journal.Change{Op: journal.Attach, Key: copiesOf(l.queue), Row: row}
-			return private.Of(st).Write(ctx, class, d.copy(l.capped(d)), attach, l.moveTo(l.next+1))
+			return st.Write(ctx, class, d.copy(l.capped(d)), attach, l.moveTo(l.next+1))
 		})
 	})
 }

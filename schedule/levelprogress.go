@@ -21,7 +21,7 @@ func (s *Scheduler) resume(l *level) (high int64, err error) {
 	}
 	var row journal.Row
 	var marked bool
-	err = s.journal.Do(s.ctx, func(st *journal.State) error {
+	err = s.journal.Do(s.ctx, work.Class{}, func(st *journal.State) error {
 		if g := st.Generation(message.ScheduleTopic, l.queue); g > l.generation {
 			l.generation, l.next = g, -1
 		}

@@ -114,7 +114,7 @@ func (s *Scheduler) openLevels() error {
 			queues = append(queues, q.ID)
 		}
 	}
-	err := s.journal.Do(s.ctx, func(st *journal.State) error {
+	err := s.journal.Do(s.ctx, work.Class{}, func(st *journal.State) error {
 		for k := range st.Keys() {
 			if k == copiesOf(k.QueueID) {
 				queues = append(queues, k.QueueID)
@@ -231,7 +231,7 @@ func (s *Scheduler) takeOriginals(ctx context.Context, l *level, take func(delay
 
 // skipLost gives up the messages of a level below a queue offset, and reports them.
 func (s *Scheduler) skipLost(l *level, next int64, cause error) error {
-	err := s.changeLevel(l, func(st *journal.State) error { return st.Write(s.ctx, nil, l.moveTo(next)) })
+	err := s.changeLevel(l, func(st *journal.State) error { return st.Write(s.ctx, work.Class{}, nil, l.moveTo(next)) })
 	if err != nil {
 		return err
 	}
@@ -243,7 +243,7 @@ func (s *Scheduler) skipLost(l *level, next int64, cause error) error {
 
 // changeLevel is [journal.Journal.Do] for a level, which must still be valid.
 func (s *Scheduler) changeLevel(l *level, change func(*journal.State) error) error {
-	return s.journal.Do(s.ctx, func(st *journal.State) error {
+	return s.journal.Do(s.ctx, work.Class{}, func(st *journal.State) error {
 		if st.Term() != s.term || st.Generation(message.ScheduleTopic, l.queue) > l.generation {
 			return errors.New("the role has changed, or the queue of the level was deleted")
 		}
@@ -276,5 +276,5 @@ func (s *Scheduler) capLevel(l *level) {
 	}
 	l.cappedBelow, l.cappedDue = end, now+l.delay
 	// After a failure, the next delivery stores the cap.
-	_ = s.changeLevel(l, func(st *journal.State) error { return st.Write(s.ctx, nil, l.moveTo(l.next)) })
+	_ = s.changeLevel(l, func(st *journal.State) error { return st.Write(s.ctx, work.Class{}, nil, l.moveTo(l.next)) })
 }

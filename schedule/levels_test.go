@@ -16,6 +16,7 @@ import (
 	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -120,7 +121,7 @@ func TestDelayWaitsForABusyJournal(t *testing.T) {
 	var messages [2]message.Message
 	var producers sync.WaitGroup
 	var returned atomic.Int32
-	must(t, n.Journal().Do(ctx, func(*journal.State) error {
+	must(t, journal.Find(n.Store()).Do(ctx, work.Class{}, func(*journal.State) error {
 		for i := range messages {
 			m := &messages[i]
 			m.Topic, m.Body = "out", []byte("due")

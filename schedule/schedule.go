@@ -186,9 +186,6 @@ func (s *Scheduler) Close() error {
 // Store returns the scheduler's store.
 func (s *Scheduler) Store() *warmlog.Store { return s.store }
 
-// Journal returns the scheduler's state, for packages that build on it.
-func (s *Scheduler) Journal() *journal.Journal { return s.journal }
-
 // Wake delivers the messages that are due before it returns, and lets waiting groups look for messages that are visible
 // again. Call it after setting the store's clock forward. Otherwise the step is noticed within half a second. On a full
 // disk, Wake applies the limits of retention between deliveries, so the callbacks of retention must not call it.
@@ -247,7 +244,7 @@ func (s *Scheduler) Append(ctx context.Context, m *message.Message, at time.Time
 	}
 	first := false
 	var duplicate *parts.Duplicate
-	err = s.journal.Commit(ctx, func(st *journal.State) error {
+	err = s.journal.Commit(ctx, work.Class{}, func(st *journal.State) error {
 		if duplicate = parts.Of(s.store).FindDuplicate(m); duplicate != nil {
 			return nil
 		}
@@ -259,7 +256,8 @@ func (s *Scheduler) Append(ctx context.Context, m *message.Message, at time.Time
 		waiting := *m
 		redirect(&waiting, warmlog.JournalTopic, journal.BodyQueue)
 		setProperty(&waiting, journal.PropSource, strconv.FormatInt(row.ID, 10))
-		if err := st.Write(ctx, &waiting, journal.Change{Op: journal.Attach, Key: timers, Row: row}); err != nil {
+		attach := journal.Change{Op: journal.Attach, Key: timers, Row: row}
+		if err := st.Write(ctx, work.Class{}, &waiting, attach); err != nil {
 			return err
 		}
 		head, _ := st.Table(timers).First()
@@ -277,18 +275,19 @@ func (s *Scheduler) Append(ctx context.Context, m *message.Message, at time.Time
 
 // Cancel deletes a waiting message, or fails with [ErrNotWaiting]. It returns when that has the store's durability.
 func (s *Scheduler) Cancel(ctx context.Context, id ID) error {
-	return s.journal.Commit(ctx, func(st *journal.State) error {
+	return s.journal.Commit(ctx, work.Class{}, func(st *journal.State) error {
 		if _, ok := st.Table(timers).Get(int64(id)); !ok {
 			return fmt.Errorf("cancel %d: %w", id, ErrNotWaiting)
 		}
-		return st.Write(ctx, nil, journal.Change{Op: journal.Delete, Key: timers, Row: journal.Row{ID: int64(id)}})
+		deletion := journal.Change{Op: journal.Delete, Key: timers, Row: journal.Row{ID: int64(id)}}
+		return st.Write(ctx, work.Class{}, nil, deletion)
 	})
 }
 
 // Message returns a waiting message, or fails with [ErrNotWaiting]. A broker uses it to check that a client may cancel the
 // message.
 func (s *Scheduler) Message(ctx context.Context, id ID) (m *message.Message, err error) {
-	err = s.journal.Do(ctx, func(st *journal.State) error {
+	err = s.journal.Do(ctx, work.Class{}, func(st *journal.State) error {
 		if row, ok := st.Table(timers).Get(int64(id)); ok {
 			v, err := st.Attached(row)
 			if m = restore(v, headers.Property); m != nil {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/node/journal"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -16,9 +17,9 @@ func TestWakeDeliversAMessageThatIsNotFlushedYet(t *testing.T) {
 		Topic: warmlog.JournalTopic, QueueID: journal.BodyQueue, Body: []byte("due"),
 		Properties: []message.Property{{Name: journal.PropTopic, Value: "out"}, {Name: journal.PropQueue, Value: "0"}},
 	}
-	must(t, n.Journal().Do(ctx, func(st *journal.State) error {
+	must(t, journal.Find(n.Store()).Do(ctx, work.Class{}, func(st *journal.State) error {
 		timers, row := journal.Key{Kind: journal.Timers}, journal.Row{ID: st.Token(), Due: second(1).UnixMilli()}
-		return st.Write(ctx, waiting, journal.Change{Op: journal.Attach, Key: timers, Row: row})
+		return st.Write(ctx, work.Class{}, waiting, journal.Change{Op: journal.Attach, Key: timers, Row: row})
 	}))
 	n.expect(1, 0, "due")
 }

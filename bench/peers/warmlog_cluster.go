@@ -128,6 +128,10 @@ func (q warmlogQueue) worker() (func(func([]byte)) error, error) {
 }
 
 func (q warmlogQueue) unacknowledged() (int, error) {
-	count, _, err := q.group.Backlog(q.ctx, topic, 0)
-	return int(count), err
+	lags, err := q.group.Lags(q.ctx)
+	count := 0
+	for _, lag := range lags {
+		count += int(lag.Messages())
+	}
+	return count, err
 }

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/node/workqueue"
 )
 
 const ackWait = 3 * time.Second
@@ -24,10 +24,10 @@ const ackWait = 3 * time.Second
 // workQueue is a group of package group, with two workers in each process.
 type workQueue struct {
 	*reader
-	options group.Options
+	options workqueue.Options
 	// outcomes gets the results and the dead letters, at most one for each job. nil: the workers only acknowledge.
 	outcomes *topic
-	handles  map[*process]*group.Group
+	handles  map[*process]*workqueue.Group
 	// finished has the last acknowledgement of each job, and invisible its last receipt.
 	finished  map[placed]moment
 	invisible map[placed]moment
@@ -68,10 +68,10 @@ func addWorkQueues(r *run) {
 func (t *topic) workers(name string, outcomes *topic) *workQueue {
 	r := t.r
 	w := &workQueue{
-		reader: t.reader(name), outcomes: outcomes, handles: map[*process]*group.Group{},
+		reader: t.reader(name), outcomes: outcomes, handles: map[*process]*workqueue.Group{},
 		finished: map[placed]moment{}, invisible: map[placed]moment{}, secured: map[placed]progress{},
 		records: map[placed]int64{}, drained: make([]int64, t.queues),
-		options: group.Options{Topics: []string{t.name}, AckWait: ackWait, Ordered: r.plan.IntN(5) == 0},
+		options: workqueue.Options{Topics: []string{t.name}, AckWait: ackWait, Ordered: r.plan.IntN(5) == 0},
 	}
 	w.isWorkQueue = true
 	if outcomes != nil && r.plan.IntN(2) == 0 {
@@ -80,7 +80,7 @@ func (t *topic) workers(name string, outcomes *topic) *workQueue {
 	for range 2 {
 		r.embedded(func(p *process) func() error {
 			var err error
-			w.handles[p], err = group.Open(p.scheduler, name, w.options)
+			w.handles[p], err = workqueue.Open(p.scheduler.Store(), name, w.options)
 			check(err)
 			return func() error { return w.work(p) }
 		})
@@ -106,7 +106,7 @@ func (w *workQueue) hasNoLag(p *process) error {
 
 // isIdle returns an error unless each call of a master's group reports that no job of the topic is left. Groups with
 // the same name share their state, so Lags also lists the topics of other features, which have their own goals.
-func (w *workQueue) isIdle(handle *group.Group) error {
+func (w *workQueue) isIdle(handle *workqueue.Group) error {
 	ctx := w.r.ctx
 	lags, err := handle.Lags(ctx)
 	for _, lag := range lags {
@@ -127,7 +127,7 @@ func (w *workQueue) isIdle(handle *group.Group) error {
 
 // work takes a batch of jobs, and does something with each.
 func (w *workQueue) work(p *process) error {
-	var batch group.Batch
+	var batch workqueue.Batch
 	defer batch.Release()
 	began, handle, epoch := time.Now(), w.handles[p], p.epoch()
 	if err := w.take(p, &batch); err != nil || p.isDead {
@@ -170,7 +170,7 @@ func (w *workQueue) work(p *process) error {
 }
 
 // take fills a batch in one of the ways that a group offers.
-func (w *workQueue) take(p *process, batch *group.Batch) error {
+func (w *workQueue) take(p *process, batch *workqueue.Batch) error {
 	handle := w.handles[p]
 	if w.queues > 100 { // a Pull that waits takes processor time for each queue, twice a second
 		err := handle.Take(4, batch)
@@ -183,7 +183,7 @@ func (w *workQueue) take(p *process, batch *group.Batch) error {
 	case 0:
 		return handle.Take(4, batch)
 	case 1:
-		req := group.Request{Topic: w.name, QueueID: rand.N(w.queues), Max: 4, Holder: "ann"}
+		req := workqueue.Request{Topic: w.name, QueueID: rand.N(w.queues), Max: 4, Holder: "ann"}
 		ctx, cancel := context.WithTimeout(p.ctx, 300*time.Millisecond)
 		defer cancel()
 		if isReady, _ := handle.Ready(ctx, req); !isReady && handle.Wait(ctx, req) != nil {
@@ -278,7 +278,7 @@ func (w *workQueue) checkTake(p *process, job placed, asked time.Time) {
 }
 
 // checkInvisible checks that a master repeats no job whose receipt is still valid.
-func (w *workQueue) checkInvisible(p *process, job placed, lease group.Lease) {
+func (w *workQueue) checkInvisible(p *process, job placed, lease workqueue.Lease) {
 	if w.isMovedBack {
 		return
 	}
@@ -326,7 +326,7 @@ func (w *workQueue) noteFinished(p *process, epoch int64, err error, jobs ...pla
 }
 
 // finish ends a job, or leaves it for a later attempt.
-func (w *workQueue) finish(p *process, job placed, receipt group.Lease) {
+func (w *workQueue) finish(p *process, job placed, receipt workqueue.Lease) {
 	handle, ctx, epoch := w.handles[p], p.ctx, p.epoch()
 	var err error
 	switch action := rand.N(20); {
@@ -357,7 +357,7 @@ func (w *workQueue) finish(p *process, job placed, receipt group.Lease) {
 			w.outcomes.awaited[job.id] = p.now()
 		}
 	default:
-		if receipt, err = group.ParseLease(receipt.String()); err == nil {
+		if receipt, err = workqueue.ParseLease(receipt.String()); err == nil {
 			err = handle.Ack(ctx, receipt)
 		}
 	}
@@ -368,9 +368,9 @@ func (w *workQueue) finish(p *process, job placed, receipt group.Lease) {
 // claim takes the pending jobs of a queue from their workers, and drops them.
 func (w *workQueue) claim() {
 	_ = w.r.atMaster(func(ctx context.Context, p *process) error {
-		for receipt, err := range w.handles[p].Pending(ctx, w.name, rand.N(w.queues), group.First) {
+		for receipt, err := range w.handles[p].Pending(ctx, w.name, rand.N(w.queues), workqueue.First) {
 			if err == nil {
-				_, err = w.handles[p].Claim(ctx, group.ClaimOptions{Holder: "bob", SameAttempt: true}, receipt)
+				_, err = w.handles[p].Claim(ctx, workqueue.ClaimOptions{Holder: "bob", SameAttempt: true}, receipt)
 			}
 			if err != nil {
 				return finalUnlessSlave(err)
@@ -384,27 +384,27 @@ func (w *workQueue) claim() {
 func (w *workQueue) checkHolders(ctx context.Context, p *process) error {
 	handle, queue, takes := w.handles[p], rand.N(w.queues), w.takes
 	var failure error
-	list := func(all iter.Seq2[group.Lease, error]) (leases []group.Lease) {
+	list := func(all iter.Seq2[workqueue.Lease, error]) (leases []workqueue.Lease) {
 		for lease, err := range all {
 			leases, failure = append(leases, lease), cmp.Or(failure, err)
 		}
 		return leases
 	}
-	pending := list(handle.Pending(ctx, w.name, queue, group.First))
+	pending := list(handle.Pending(ctx, w.name, queue, workqueue.First))
 	holders, err := handle.Holders(ctx, w.name, queue)
-	var byHolder []group.Lease
+	var byHolder []workqueue.Lease
 	isCounted := true
 	for _, h := range holders {
-		own := list(handle.PendingOf(ctx, w.name, queue, h.Name, group.First))
+		own := list(handle.PendingOf(ctx, w.name, queue, h.Name, workqueue.First))
 		isCounted = isCounted && len(own) == h.Pending && len(own) > 0 &&
 			own[0].Offset == h.Lowest && own[len(own)-1].Offset == h.Highest
 		byHolder = append(byHolder, own...)
 	}
-	isSteady := slices.Equal(pending, list(handle.Pending(ctx, w.name, queue, group.First))) && takes == w.takes
+	isSteady := slices.Equal(pending, list(handle.Pending(ctx, w.name, queue, workqueue.First))) && takes == w.takes
 	if err = cmp.Or(err, failure); err != nil || !isSteady || p.isDead {
 		return finalUnlessSlave(err)
 	}
-	slices.SortFunc(byHolder, func(a, b group.Lease) int { return cmp.Compare(a.Offset, b.Offset) })
+	slices.SortFunc(byHolder, func(a, b workqueue.Lease) int { return cmp.Compare(a.Offset, b.Offset) })
 	if !isCounted || !slices.Equal(byHolder, pending) {
 		w.fail("holders", "%s counts %+v, and lists %#v of %#v", p.name, holders, byHolder, pending)
 	}

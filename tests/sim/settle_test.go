@@ -10,6 +10,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/node/journal"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/offline"
 )
@@ -225,7 +226,7 @@ func (r *run) awaitsCopyOfJournal(p *process) bool {
 // journalSize returns the bytes that a master expects a copy of its timers and its work queues to take.
 func (r *run) journalSize(master *process) (size int64, err error) {
 	const rowBytes, recordBytes = 48, 200 // the estimates of package journal
-	err = master.scheduler.Journal().Do(r.ctx, func(s *journal.State) error {
+	err = journal.Find(master.scheduler.Store()).Do(r.ctx, work.Class{}, func(s *journal.State) error {
 		for key := range s.Keys() {
 			size += rowBytes * int64(s.Table(key).Len())
 		}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/node/workgroups"
 	"github.com/warmlog/warmlog/internal/store/work"
@@ -26,8 +25,8 @@ func leaseDeletion(st *journal.State, name string) []journal.Change {
 
 // DeleteLeases deletes the positions and leases of a group, except those in the broker's own topics.
 func (s *Service) DeleteLeases(ctx context.Context, name string) error {
-	return s.o.Scheduler.Journal().Commit(ctx, func(st *journal.State) error {
-		return st.Write(ctx, nil, leaseDeletion(st, name)...)
+	return s.o.Journal.Commit(ctx, work.Class{}, func(st *journal.State) error {
+		return st.Write(ctx, work.Class{}, nil, leaseDeletion(st, name)...)
 	})
 }
 
@@ -37,26 +36,26 @@ func (s *Service) DeleteLeases(ctx context.Context, name string) error {
 func (s *Service) SubmitDeletion(
 	ctx context.Context, name string, class work.Class, term int64, records []*message.Message,
 ) (end int64, wait func(context.Context) error, err error) {
-	j := s.o.Scheduler.Journal()
+	j := s.o.Journal
 	checkTerm := func(st *journal.State) error {
 		if st.Term() != term {
 			return fmt.Errorf("%w: the role has changed", warmlog.ErrRole)
 		}
 		return nil
 	}
-	err = j.Do(ctx, func(st *journal.State) error {
+	err = j.Do(ctx, work.Class{}, func(st *journal.State) error {
 		changes := leaseDeletion(st, name)
 		if err := checkTerm(st); err != nil || len(changes) == 0 {
 			return err
 		}
-		err := private.Of(st).WriteAll(ctx, class, records[0], records[1:], changes...)
+		err := st.WriteAll(ctx, class, records[0], records[1:], changes...)
 		if errors.Is(err, warmlog.ErrInvalid) {
 			// No segment holds the batch. If only the leases go, the group just gets messages again.
-			return st.Write(ctx, nil, changes...)
+			return st.Write(ctx, work.Class{}, nil, changes...)
 		}
 		if err == nil {
 			end = st.Last().PhysicalOffset + int64(st.Last().Size)
-			wait = func(ctx context.Context) error { return j.Commit(ctx, checkTerm) }
+			wait = func(ctx context.Context) error { return j.Commit(ctx, work.Class{}, checkTerm) }
 		}
 		return err
 	})
@@ -68,7 +67,7 @@ func (s *Service) SubmitDeletion(
 // beginning of its term.
 func (s *Service) RetireDeletedGroups(ctx context.Context) error {
 	deleted := map[string]bool{}
-	err := s.o.Scheduler.Journal().Do(ctx, func(st *journal.State) error {
+	err := s.o.Journal.Do(ctx, work.Class{}, func(st *journal.State) error {
 		groups := s.o.Tables.Snapshot().Groups
 		for k := range st.Keys() {
 			if k.Kind != journal.Cursors || !groups.Deleted(k.Group) || protocol.IsInternalTopic(k.Topic) {

@@ -7,8 +7,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/group"
-	"github.com/warmlog/warmlog/internal/base/private"
+	"github.com/warmlog/warmlog/internal/node/workqueue"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/parts"
 )
@@ -23,7 +22,7 @@ type filling struct {
 	ctx    context.Context // ends maxFillTime after the first lease
 	cancel func()          // nil before that lease
 	result *Result
-	batch  group.Batch
+	batch  workqueue.Batch
 }
 
 func (f *filling) end() {
@@ -38,7 +37,7 @@ func (f *filling) end() {
 
 // take leases messages of one queue while the result has room, and counts the rest of the queue. One read is not
 // enough: it ends at a gap between retries, at the end of a file, and at the store's limits.
-func (f *filling) take(req group.Request) error {
+func (f *filling) take(req workqueue.Request) error {
 	t := Target{f.request.Group, req.Topic, req.QueueID}
 	next, isAtLimit := req.Start, false
 	for req.Max = f.result.room(f.request.Max); req.Max > 0; req.Max = f.result.room(f.request.Max) {
@@ -66,9 +65,9 @@ func (f *filling) take(req group.Request) error {
 }
 
 // lease takes one batch, and adds it to the result.
-func (f *filling) lease(t Target, req group.Request) error {
+func (f *filling) lease(t Target, req workqueue.Request) error {
 	admit := func(messages int, bytes int64) error { return f.admit(f.result, messages, bytes) }
-	err := private.Of(f.leases).Admitting(admit).TakeFrom(f.ctx, req, &f.batch)
+	err := f.leases.Admitting(admit).TakeFrom(f.ctx, req, &f.batch)
 	for _, corrupt := range f.batch.Corrupt { // the protocol cannot tell the consumer
 		what := fmt.Sprintf("message of %s/%d for group %s", t.Topic, t.Queue, t.Group)
 		parts.Of(f.s.o.Store).Health.ReportLoss(health.Loss{What: what, Offset: -1, Cause: corrupt})

@@ -8,6 +8,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/internal/broker/takeover"
 	"github.com/warmlog/warmlog/internal/node/journal"
+	"github.com/warmlog/warmlog/internal/store/work"
 )
 
 // RocketMQ moves a message whose invisible time has ended to a retry topic of its group and topic. This broker never
@@ -87,7 +88,7 @@ func (r *Reader) withRetries(ctx context.Context, requests []queueRequest) ([]qu
 // isInherited reports whether the progress of a group has not advanced since its leases were imported. RocketMQ's
 // progress follows the pops, not the acknowledgements.
 func (s *Service) isInherited(ctx context.Context, t Target, committed int64) (is bool) {
-	err := s.o.Scheduler.Journal().Do(ctx, func(st *journal.State) error {
+	err := s.o.Journal.Do(ctx, work.Class{}, func(st *journal.State) error {
 		is = committed <= takeover.InheritedProgress(st, t.Group, t.Topic, t.Queue)
 		return nil
 	})

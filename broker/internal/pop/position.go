@@ -5,10 +5,9 @@ import (
 	"math"
 
 	"github.com/warmlog/warmlog/broker/internal/protocol"
-	"github.com/warmlog/warmlog/group"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/node/offsets"
+	"github.com/warmlog/warmlog/internal/node/workqueue"
 	"github.com/warmlog/warmlog/internal/store/work"
 )
 
@@ -22,14 +21,14 @@ const (
 )
 
 // resetPending reports whether the progress of a group was reset, and its position does not include that yet.
-func (s *Service) resetPending(t Target, at group.Position) bool {
+func (s *Service) resetPending(t Target, at workqueue.Position) bool {
 	p := offsets.Position{Topic: t.Topic, Group: t.Group, Queue: t.Queue}
 	return offsets.IsResetAfter(s.o.Progress(), p, at.Version)
 }
 
 // queueRequest is the part of a request for one queue. Start is the first offset that was not popped.
 type queueRequest struct {
-	group.Request
+	workqueue.Request
 	// isSettled is set if the group has no leases in the queue, and its progress is at Start. Only a message from Start
 	// on gives it work there.
 	isSettled bool
@@ -96,12 +95,12 @@ func (r *Reader) seekProgress(ctx context.Context, t Target, committed int64) (o
 		return 0, err
 	}
 	// The version shows if a fail-over has lost the seek.
-	leases := private.Of(r.leases).As(work.Class{ReplicasOptional: true})
+	leases := r.leases.As(work.Class{ReplicasOptional: true})
 	return offset, leases.SeekVersion(ctx, t.Topic, t.Queue, offset, table.Stamp(t.Topic, t.Group, t.Queue))
 }
 
 // beginProgress commits the first progress of a group, and returns it.
-func (r *Reader) beginProgress(t Target, at group.Position) (offset int64, err error) {
+func (r *Reader) beginProgress(t Target, at workqueue.Position) (offset int64, err error) {
 	offset = at.Oldest
 	if !at.Begun {
 		if offset, err = r.startOffset(t); err != nil {
@@ -135,7 +134,7 @@ func (r *Reader) startOffset(t Target) (int64, error) {
 
 // commitPosition advances the progress of a group to its position, and returns that. It reports no errors, because the
 // next pop or acknowledgement commits again. The caller holds the lock of the topic.
-func (s *Service) commitPosition(ctx context.Context, leases *group.Group, t Target) group.Position {
+func (s *Service) commitPosition(ctx context.Context, leases *workqueue.Group, t Target) workqueue.Position {
 	lock := s.groupLock(t.Group)
 	lock.Lock()
 	defer lock.Unlock()
@@ -155,7 +154,7 @@ func (s *Service) commitPosition(ctx context.Context, leases *group.Group, t Tar
 // isForwarding reports whether a fail-over can still lose a dead letter of a group. Progress that has passed the
 // message would outlast that, and skip it.
 func (s *Service) isForwarding(ctx context.Context, name string) (is bool) {
-	err := s.o.Scheduler.Journal().Do(ctx, func(st *journal.State) error {
+	err := s.o.Journal.Do(ctx, work.Class{}, func(st *journal.State) error {
 		is = st.IsForwarding(name)
 		return nil
 	})

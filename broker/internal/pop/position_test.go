@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/node/journal"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/progress"
 )
@@ -55,9 +56,10 @@ func TestInheritedLeaseAtTheEndOfAQueueExpires(t *testing.T) {
 	f := start(t, 1)
 	f.expectPop(StartFirst, 0)
 	f.consumers.Commit("T", "g", 0, 1)
-	must(t, f.o.Scheduler.Journal().Do(t.Context(), func(st *journal.State) error {
+	must(t, f.o.Journal.Do(t.Context(), work.Class{}, func(st *journal.State) error {
 		key := journal.Key{Kind: journal.Versions, Group: "g", Topic: "T"}
-		return st.Write(t.Context(), nil, journal.Change{Key: key, Row: journal.Row{Due: 1}}) // as the import does
+		imported := journal.Change{Key: key, Row: journal.Row{Due: 1}}
+		return st.Write(t.Context(), work.Class{}, nil, imported)
 	}))
 	f.expectPop(StartFirst)
 	f.seconds.Add(11)

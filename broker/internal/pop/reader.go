@@ -10,8 +10,8 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/files/generation"
+	"github.com/warmlog/warmlog/internal/node/workqueue"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -43,8 +43,8 @@ type Request struct {
 type Reader struct {
 	s        *Service
 	request  Request
-	leases   *group.Group
-	template group.Request // for each queue
+	leases   *workqueue.Group
+	template workqueue.Request // for each queue
 	start    Start
 	queues   int  // for which memory is counted
 	isFirst  bool // of a line of waiting requests
@@ -62,7 +62,7 @@ func (s *Service) NewReader(request Request) (*Reader, error) {
 	if err := s.o.AwaitProgress(); err != nil {
 		return nil, err
 	}
-	template := group.Request{
+	template := workqueue.Request{
 		Topic:   request.Topic,
 		Max:     request.Max,
 		Ordered: request.Ordered,
@@ -136,7 +136,7 @@ func (r *Reader) Peek(ctx context.Context) (Result, error) {
 		return Result{}, err
 	}
 	result := Result{At: r.s.o.Store.Now()}
-	var batch group.Batch
+	var batch workqueue.Batch
 	defer batch.Release()
 	for _, req := range requests {
 		next, high, err := r.s.o.Readable(req.Topic, req.QueueID, req.Start)
@@ -261,7 +261,7 @@ func (r *Reader) prepareQueues(ctx context.Context) ([]queueRequest, error) {
 }
 
 // addTo copies a batch to a result, and counts it as memory of the request.
-func (r *Reader) addTo(result *Result, batch *group.Batch) error {
+func (r *Reader) addTo(result *Result, batch *workqueue.Batch) error {
 	if err := r.request.AddMemory(int(batch.Bytes)); err != nil {
 		return err
 	}

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/node/workqueue"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -51,7 +51,7 @@ func (r *Result) room(limit int) int {
 
 // add copies the records of a batch, and adds their earlier attempts to their reconsume times. The batches of a queue
 // must follow each other.
-func (r *Result) add(batch *group.Batch) error {
+func (r *Result) add(batch *workqueue.Batch) error {
 	body := slices.Grow(r.Body, int(batch.Bytes))
 	var added Leased
 	err := getmessage.Guard(func() {

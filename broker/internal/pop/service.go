@@ -26,20 +26,21 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/traffic"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/node/waitline"
+	"github.com/warmlog/warmlog/internal/node/workqueue"
 	"github.com/warmlog/warmlog/progress"
-	"github.com/warmlog/warmlog/schedule"
 )
 
 // Options connect a Service with the rest of the broker.
 type Options struct {
-	Store     *warmlog.Store
-	Scheduler *schedule.Scheduler
-	Tables    *metadata.Tables
-	Traffic   *traffic.Counters
-	Logger    *slog.Logger // nil: logs are discarded
+	Store   *warmlog.Store
+	Journal *journal.Journal // of Store
+	Tables  *metadata.Tables
+	Traffic *traffic.Counters
+	Logger  *slog.Logger // nil: logs are discarded
 
-	// MaxUnacked is group.Options.MaxPending.
+	// MaxUnacked is workqueue.Options.MaxPending.
 	MaxUnacked int
 
 	// RequireMaster returns an error if the broker is a slave.
@@ -142,14 +143,14 @@ func (s *Service) CheckTarget(t Target) error {
 }
 
 // openLeases checks a target, and returns the leases of its group.
-func (s *Service) openLeases(t Target) (*group.Group, error) {
+func (s *Service) openLeases(t Target) (*workqueue.Group, error) {
 	if err := s.CheckTarget(t); err != nil {
 		return nil, err
 	}
-	return group.Open(s.o.Scheduler, t.Group, group.Options{MaxPending: s.o.MaxUnacked})
+	return workqueue.Open(s.o.Store, t.Group, workqueue.Options{MaxPending: s.o.MaxUnacked})
 }
 
-// Ack acknowledges leases of one queue as [group.Group.Ack] does, and advances the progress.
+// Ack acknowledges leases of one queue as [workqueue.Group.Ack] does, and advances the progress.
 func (s *Service) Ack(ctx context.Context, t Target, all ...group.Lease) error {
 	leases, err := s.openLeases(t)
 	if err != nil {
@@ -163,8 +164,8 @@ func (s *Service) Ack(ctx context.Context, t Target, all ...group.Lease) error {
 	return err
 }
 
-// Extend makes a lease end after d, as [group.Group.Extend] does.
-func (s *Service) Extend(ctx context.Context, t Target, lease group.Lease, d time.Duration) error {
+// Extend makes a lease end after d, as [workqueue.Group.Extend] does.
+func (s *Service) Extend(ctx context.Context, t Target, lease workqueue.Lease, d time.Duration) error {
 	leases, err := s.openLeases(t)
 	if err != nil {
 		return err

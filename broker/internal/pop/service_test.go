@@ -11,7 +11,8 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/metadata"
 	"github.com/warmlog/warmlog/broker/internal/traffic"
-	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/node/journal"
+	"github.com/warmlog/warmlog/internal/node/workqueue"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -47,7 +48,7 @@ func start(t *testing.T, messages int) *fixture {
 	must(t, err)
 	f.Service = New(Options{
 		Store:         store,
-		Scheduler:     scheduler,
+		Journal:       journal.Find(scheduler.Store()),
 		Tables:        tables,
 		Traffic:       traffic.New(),
 		RequireMaster: func() error { return nil },
@@ -100,7 +101,7 @@ func (f *fixture) expectPop(start Start, want ...int64) {
 }
 
 func (f *fixture) ack(offset int64) {
-	must(f.t, f.Ack(f.t.Context(), target, group.Lease{Topic: "T", Offset: offset, Token: 1}))
+	must(f.t, f.Ack(f.t.Context(), target, workqueue.Lease{Topic: "T", Offset: offset, Token: 1}))
 }
 
 func (f *fixture) expectProgress(want int64) {

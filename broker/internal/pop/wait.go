@@ -4,9 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/warmlog/warmlog/group"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/node/waitline"
+	"github.com/warmlog/warmlog/internal/node/workqueue"
 )
 
 // recheckInterval is the time after which the first request of a line notices a reset, other settings, a step of the
@@ -80,7 +79,7 @@ func (r *Reader) poll(ctx context.Context, isNotification bool, try search) (boo
 	if _, _, err := r.checkSettings(); err != nil {
 		return false, err
 	}
-	r.leases, r.isFirst = private.Of(r.leases).InLine(place), true
+	r.leases, r.isFirst = r.leases.InLine(place), true
 	for {
 		if err := r.awaitChange(ctx, requests); err != nil {
 			return false, err
@@ -121,11 +120,11 @@ func (r *Reader) awaitFirst(ctx context.Context, place *waitline.Place) bool {
 
 // awaitChange waits until a queue may contain messages, but at most for recheckInterval.
 func (r *Reader) awaitChange(ctx context.Context, queues []queueRequest) error {
-	requests := make([]group.Request, len(queues))
+	requests := make([]workqueue.Request, len(queues))
 	for i := range requests {
 		requests[i] = queues[i].Request
 		// If the topic is deleted during the wait, an old start would skip messages of the next one with its name.
-		requests[i].Start = group.First
+		requests[i].Start = workqueue.First
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(time.Until(r.request.Deadline), recheckInterval))
 	defer cancel()

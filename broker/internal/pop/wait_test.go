@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/node/waitline"
+	"github.com/warmlog/warmlog/internal/node/workqueue"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 )
@@ -24,8 +24,8 @@ type waiter struct {
 
 var errLeft = errors.New("the connection has ended")
 
-func leaseOf(offset, token int64) group.Lease {
-	return group.Lease{Topic: "T", Offset: offset, Token: token}
+func leaseOf(offset, token int64) workqueue.Lease {
+	return workqueue.Lease{Topic: "T", Offset: offset, Token: token}
 }
 
 // wait starts a pop or a notification, and returns when it is in its line.

@@ -8,7 +8,6 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
@@ -51,7 +50,7 @@ func originalOf(v *message.View) *halfMessage {
 // readAbandoned returns the half message of a decision from its abandoned message, or nil if there is none.
 func (c *Coordinator) readAbandoned(ctx context.Context, class work.Class, d *Decision) (*halfMessage, error) {
 	// Only a message below the high watermark is found.
-	j := private.Of(c.o.Scheduler.Journal())
+	j := c.o.Journal
 	if err := j.Commit(ctx, class, func(*journal.State) error { return nil }); err != nil {
 		return nil, err
 	}
@@ -137,7 +136,7 @@ func (c *Coordinator) endAbandoned(ctx context.Context, half *halfMessage, commi
 	}
 	reopened := false
 	late := work.Class{Origin: work.Accepted} // no disk space is set aside for it
-	err = private.Of(c.o.Scheduler.Journal()).Commit(ctx, late, func(st *journal.State) error {
+	err = c.o.Journal.Commit(ctx, late, func(st *journal.State) error {
 		if _, reopened = st.Table(copies).Get(half.PhysicalOffset()); reopened {
 			return nil
 		}
@@ -147,7 +146,7 @@ func (c *Coordinator) endAbandoned(ctx context.Context, half *halfMessage, commi
 		if half.PhysicalOffset() < st.Generation(realQueue(half)) { // its topic was deleted
 			m = nil
 		}
-		return private.Of(st).Write(ctx, late, m, settlement(abandoned.PhysicalOffset()))
+		return st.Write(ctx, late, m, settlement(abandoned.PhysicalOffset()))
 	})
 	if reopened && err == nil {
 		return c.completeHalf(ctx, owed, half, m)
@@ -176,7 +175,7 @@ func (c *Coordinator) pruneSettled(ctx context.Context) error {
 	if begin == c.prunedBelow {
 		return nil
 	}
-	err := private.Of(c.o.Scheduler.Journal()).Do(ctx, owed, func(st *journal.State) error {
+	err := c.o.Journal.Do(ctx, owed, func(st *journal.State) error {
 		pruned, _ := st.Table(settled).Get(prunedRow)
 		changes := []journal.Change{{Key: settled, Row: journal.Row{ID: prunedRow, Value: max(begin, pruned.Value)}}}
 		for row := range st.Table(settled).All() {
@@ -187,7 +186,7 @@ func (c *Coordinator) pruneSettled(ctx context.Context) error {
 		if len(changes) == 1 {
 			return nil
 		}
-		return private.Of(st).Write(ctx, owed, nil, changes...)
+		return st.Write(ctx, owed, nil, changes...)
 	})
 	if err == nil {
 		c.prunedBelow = begin

@@ -23,7 +23,7 @@ func (f *fixture) abandonAll() {
 }
 
 func (f *fixture) settledRows() (n int) {
-	must(f.t, f.o.Scheduler.Journal().Do(f.t.Context(), func(st *journal.State) error {
+	must(f.t, f.o.Journal.Do(f.t.Context(), work.Class{}, func(st *journal.State) error {
 		for row := range st.Table(settled).All() {
 			if row.ID != prunedRow {
 				n++

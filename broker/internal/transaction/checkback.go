@@ -13,10 +13,9 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/group"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/node/journal"
+	"github.com/warmlog/warmlog/internal/node/workqueue"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
@@ -77,8 +76,8 @@ func (c *Coordinator) checkDue(ctx context.Context) (more bool, err error) {
 
 // checkOriginals leases a batch of half messages and checks them. It reports whether there were any.
 func (c *Coordinator) checkOriginals(ctx context.Context) (found bool, err error) {
-	var batch group.Batch
-	err = private.Of(c.group).As(owed).TakeFrom(ctx, group.Request{Topic: protocol.HalfTopic}, &batch)
+	var batch workqueue.Batch
+	err = c.group.As(owed).TakeFrom(ctx, workqueue.Request{Topic: protocol.HalfTopic}, &batch)
 	if batch.Lost > 0 {
 		c.reportLoss(batch.Lost, -1, warmlog.ErrGone)
 	}
@@ -93,12 +92,12 @@ func (c *Coordinator) checkOriginals(ctx context.Context) (found bool, err error
 }
 
 // checkAll checks half messages concurrently, so that they share syncs. It ignores stale leases.
-func (c *Coordinator) checkAll(ctx context.Context, leases []group.Lease) error {
+func (c *Coordinator) checkAll(ctx context.Context, leases []workqueue.Lease) error {
 	var checks sync.WaitGroup
 	errs := make([]error, len(leases))
 	for i, lease := range leases {
 		checks.Go(func() {
-			if err := c.checkHalf(ctx, lease); !errors.Is(err, group.ErrStale) {
+			if err := c.checkHalf(ctx, lease); !errors.Is(err, workqueue.ErrStale) {
 				errs[i] = err
 			}
 		})
@@ -109,7 +108,7 @@ func (c *Coordinator) checkAll(ctx context.Context, leases []group.Lease) error 
 
 // checkHalf handles a new lease of a half message. The first lease lasts until the first check, and each later one is a
 // check.
-func (c *Coordinator) checkHalf(ctx context.Context, lease group.Lease) error {
+func (c *Coordinator) checkHalf(ctx context.Context, lease workqueue.Lease) error {
 	half, err := c.readHalf(ctx, lease.Offset)
 	if errors.Is(err, warmlog.ErrCorrupt) || errors.Is(err, errNoRecord) {
 		return c.giveUp(ctx, owed, lease.Offset, err)
@@ -122,7 +121,7 @@ func (c *Coordinator) checkHalf(ctx context.Context, lease group.Lease) error {
 	// A crash can prevent the first extension. After the clock was set back, the store time cannot show that.
 	isEarly := wait > checkRound && half.StoreTimestamp() <= c.o.Store.Now().UnixMilli()
 	if checks == 0 || checks == 1 && isEarly {
-		_, err := private.Of(c.group).As(owed).Extend(ctx, lease, max(wait, 0))
+		_, err := c.group.As(owed).Extend(ctx, lease, max(wait, 0))
 		return err
 	}
 	return c.check(ctx, half, checks)

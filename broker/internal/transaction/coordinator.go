@@ -2,7 +2,7 @@
 // topic. It ends when its producer commits or rolls it back. After too many checks without a result it is abandoned:
 // the checks stop, but a late decision still counts: see abandoned.go.
 //
-// Invariant: a transaction ends once. A [group.Group] reads the half messages, and those that it has not completed are
+// Invariant: a transaction ends once. A work queue reads the half messages, and those that it has not completed are
 // open. Their leases time the checks.
 //
 // All of that state is in the log. The committed message and the end of its transaction take effect together, so a
@@ -34,15 +34,13 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/internal/quota"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/group"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/node/journal"
+	"github.com/warmlog/warmlog/internal/node/workqueue"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
-	"github.com/warmlog/warmlog/schedule"
 )
 
 // Source: TransactionalMessageUtil, MessageConst.
@@ -81,7 +79,7 @@ type Options struct {
 	Host       netip.AddrPort // of the broker, for records and message ids
 
 	Store     *warmlog.Store
-	Scheduler *schedule.Scheduler
+	Journal   *journal.Journal // of Store
 	Tables    *metadata.Tables
 	Producers *clients.Producers
 	Logger    *slog.Logger
@@ -99,7 +97,7 @@ type Coordinator struct {
 	o      Options
 	work   *work.Ledger
 	health *health.Monitor
-	group  *group.Group
+	group  *workqueue.Group
 	ending chan struct{} // contains an element for each running End
 
 	counted   atomic.Int64 // open transactions at the last round of checks
@@ -128,7 +126,7 @@ func Open(o Options) (*Coordinator, error) {
 	o.CheckInterval = cmp.Or(o.CheckInterval, 30*time.Second)
 	o.MaxChecks = cmp.Or(o.MaxChecks, 15)
 	o.MaxOpen = cmp.Or(o.MaxOpen, 1_000_000)
-	halves, err := group.Open(o.Scheduler, leaseGroup, group.Options{
+	halves, err := workqueue.Open(o.Store, leaseGroup, workqueue.Options{
 		AckWait:         o.CheckInterval,
 		MaxPending:      o.MaxOpen,
 		DeadLetterTopic: protocol.AbandonedTopic,
@@ -285,7 +283,7 @@ func (c *Coordinator) dropObsolete(
 	ctx context.Context, class work.Class, half *halfMessage,
 ) (obsolete bool, err error) {
 	topic, queue := realQueue(half)
-	err = private.Of(c.o.Scheduler.Journal()).Do(ctx, class, func(st *journal.State) error {
+	err = c.o.Journal.Do(ctx, class, func(st *journal.State) error {
 		obsolete = half.PhysicalOffset() < st.Generation(topic, queue)
 		return nil
 	})
@@ -325,25 +323,25 @@ func (c *Coordinator) tryComplete(
 		half.setAsSource(m)
 	}
 	if !half.isCopy {
-		g := private.Of(c.group).As(class)
+		g := c.group.As(class)
 		err := g.Complete(ctx, protocol.HalfTopic, 0, half.QueueOffset(), all[0], all[1:]...)
-		if !errors.Is(err, group.ErrStale) {
+		if !errors.Is(err, workqueue.ErrStale) {
 			return true, err
 		}
 	}
-	err = private.Of(c.o.Scheduler.Journal()).Commit(ctx, class, func(st *journal.State) error {
+	err = c.o.Journal.Commit(ctx, class, func(st *journal.State) error {
 		if _, open = st.Table(copies).Get(half.PhysicalOffset()); !open {
 			return nil
 		}
-		return private.Of(st).WriteAll(ctx, class, all[0], all[1:], deletion(copies, half.PhysicalOffset()))
+		return st.WriteAll(ctx, class, all[0], all[1:], deletion(copies, half.PhysicalOffset()))
 	})
 	return open, err
 }
 
 // giveUp ends the transaction at a queue offset, whose half message cannot be read, and reports that.
 func (c *Coordinator) giveUp(ctx context.Context, class work.Class, offset int64, cause error) error {
-	err := private.Of(c.group).As(class).Complete(ctx, protocol.HalfTopic, 0, offset, nil)
-	if errors.Is(err, group.ErrStale) {
+	err := c.group.As(class).Complete(ctx, protocol.HalfTopic, 0, offset, nil)
+	if errors.Is(err, workqueue.ErrStale) {
 		return nil
 	}
 	if err == nil {

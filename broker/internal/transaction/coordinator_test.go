@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/metadata"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/internal/quota"
+	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/progress"
@@ -24,9 +25,10 @@ var must = storetest.Must
 // fixture is a store with a Coordinator, and a clock that only the test moves.
 type fixture struct {
 	*Coordinator
-	t       *testing.T
-	store   *warmlog.Store
-	seconds atomic.Int64
+	t         *testing.T
+	store     *warmlog.Store
+	scheduler *schedule.Scheduler
+	seconds   atomic.Int64
 }
 
 func start(t *testing.T, settings Settings) *fixture {
@@ -43,11 +45,12 @@ func (f *fixture) open(settings Settings) {
 	scheduler, err := schedule.Open(f.store, schedule.Options{})
 	must(t, err)
 	t.Cleanup(func() { must(t, scheduler.Close()) })
+	f.scheduler = scheduler
 	consumers := progress.NewConsumers(nil)
 	f.Coordinator, err = Open(Options{
 		Settings:  settings,
 		Store:     f.store,
-		Scheduler: scheduler,
+		Journal:   journal.Find(f.store),
 		Tables:    metadata.New(metadata.Options{MaxBytes: 1 << 20, Changed: func() {}}),
 		Producers: clients.NewProducers(0),
 		Logger:    slog.New(slog.DiscardHandler),

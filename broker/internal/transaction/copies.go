@@ -11,7 +11,6 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
@@ -82,7 +81,7 @@ func (c *Coordinator) readCopy(ctx context.Context, class work.Class, physical i
 			return err
 		}
 		if v == nil {
-			return private.Of(st).Write(ctx, class, nil, deletion(copies, physical))
+			return st.Write(ctx, class, nil, deletion(copies, physical))
 		}
 		half = &halfMessage{View: v, physical: physical, isCopy: true}
 		if _, err := fmt.Sscanf(string(v.Property(propCopyOf)), copyOfFormat, &half.offset, &half.stored); err != nil {
@@ -90,12 +89,12 @@ func (c *Coordinator) readCopy(ctx context.Context, class work.Class, physical i
 		}
 		return nil
 	}
-	j := c.o.Scheduler.Journal()
-	err = private.Of(j).Do(ctx, class, read)
+	j := c.o.Journal
+	err = j.Do(ctx, class, read)
 	if errors.Is(err, warmlog.ErrBeyond) { // a new copy is visible once it has the store's durability and replicas
 		// The next read fails if the wait has.
-		_ = private.Of(j).Commit(ctx, class, func(*journal.State) error { return nil })
-		err = private.Of(j).Do(ctx, class, read)
+		_ = j.Commit(ctx, class, func(*journal.State) error { return nil })
+		err = j.Do(ctx, class, read)
 	}
 	return half, err
 }
@@ -104,7 +103,7 @@ func (c *Coordinator) readCopy(ctx context.Context, class work.Class, physical i
 // RocketMQ broker knows no copies, but checks those originals.
 func (c *Coordinator) copiedBacklog(ctx context.Context) (count, oldest int64, err error) {
 	physical := int64(work.Nothing)
-	err = c.o.Scheduler.Journal().Do(ctx, func(st *journal.State) error {
+	err = c.o.Journal.Do(ctx, work.Class{}, func(st *journal.State) error {
 		for row := range st.Table(copies).All() {
 			count, physical = count+1, min(physical, row.ID)
 		}
@@ -138,7 +137,7 @@ func (c *Coordinator) checkCopies(ctx context.Context) (found bool, err error) {
 // takeDueCopies counts a check for up to copyBatch copies that are due, and returns their new rows.
 func (c *Coordinator) takeDueCopies(ctx context.Context) (due []journal.Row, err error) {
 	now := c.o.Store.Now().UnixMilli()
-	err = private.Of(c.o.Scheduler.Journal()).Do(ctx, owed, func(st *journal.State) error {
+	err = c.o.Journal.Do(ctx, owed, func(st *journal.State) error {
 		for range copyBatch {
 			row, ok := st.Table(copies).First()
 			if !ok || row.Due > now {
@@ -157,7 +156,7 @@ func (c *Coordinator) takeDueCopies(ctx context.Context) (due []journal.Row, err
 
 // putCopy changes a row of copies. Like a repeated lease, that needs no disk space.
 func putCopy(ctx context.Context, st *journal.State, row journal.Row) error {
-	return private.Of(st).Write(ctx, work.Class{Origin: work.Repeatable}, nil, journal.Change{Key: copies, Row: row})
+	return st.Write(ctx, work.Class{Origin: work.Repeatable}, nil, journal.Change{Key: copies, Row: row})
 }
 
 // round is the term and the time of a round of checks, in ms since 1970.
@@ -171,7 +170,7 @@ func (c *Coordinator) capChecks(ctx context.Context) error {
 		return nil
 	}
 	var rows []journal.Row
-	err := private.Of(c.o.Scheduler.Journal()).Do(ctx, owed, func(st *journal.State) error {
+	err := c.o.Journal.Do(ctx, owed, func(st *journal.State) error {
 		rows = slices.Collect(st.Table(copies).All())
 		return nil
 	})
@@ -194,7 +193,7 @@ func (c *Coordinator) capCheck(ctx context.Context, row journal.Row) error {
 		wait = c.untilFirstCheck(half)
 	}
 	latest := c.o.Store.Now().Add(wait).UnixMilli()
-	return private.Of(c.o.Scheduler.Journal()).Do(ctx, owed, func(st *journal.State) error {
+	return c.o.Journal.Do(ctx, owed, func(st *journal.State) error {
 		row, open := st.Table(copies).Get(row.ID)
 		if !open || row.Due <= latest {
 			return nil

@@ -7,7 +7,6 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/store/work"
 )
@@ -44,7 +43,7 @@ func (h holder) Oldest(ctx context.Context, class work.Class) (int64, error) {
 	if err := c.resume(ctx, class); err != nil {
 		return 0, err
 	}
-	at, err := private.Of(c.group).As(class).Position(ctx, protocol.HalfTopic, 0)
+	at, err := c.group.As(class).Position(ctx, protocol.HalfTopic, 0)
 	if err != nil {
 		return 0, err
 	}
@@ -89,7 +88,7 @@ func (h holder) Release(ctx context.Context, class work.Class, below int64) erro
 
 // openOffsets returns the queue offsets of the leased half messages, and the first one that was never leased.
 func (c *Coordinator) openOffsets(ctx context.Context, class work.Class) (leased []int64, next int64, err error) {
-	err = private.Of(c.o.Scheduler.Journal()).Do(ctx, class, func(st *journal.State) error {
+	err = c.o.Journal.Do(ctx, class, func(st *journal.State) error {
 		for row := range st.Table(leases).All() {
 			leased = append(leased, row.ID)
 		}
@@ -114,7 +113,7 @@ func (c *Coordinator) releaseHalf(ctx context.Context, class work.Class, offset,
 	if obsolete, err := c.dropObsolete(ctx, class, half); obsolete || err != nil {
 		return true, err
 	}
-	return true, private.Of(c.o.Scheduler.Journal()).Do(ctx, class, func(st *journal.State) error {
+	return true, c.o.Journal.Do(ctx, class, func(st *journal.State) error {
 		return c.copyHalf(ctx, class, st, half)
 	})
 }
@@ -138,12 +137,12 @@ func (c *Coordinator) copyHalf(ctx context.Context, class work.Class, st *journa
 	case offset < next.Value:
 		return nil
 	case isCompleted:
-		return private.Of(st).Write(ctx, class, nil, end, deletion(completed, offset))
+		return st.Write(ctx, class, nil, end, deletion(completed, offset))
 	}
 	if half.PhysicalOffset() < st.Generation(realQueue(half)) { // the tombstone can expire before a copy
-		return private.Of(st).Write(ctx, class, nil, end)
+		return st.Write(ctx, class, nil, end)
 	}
-	return private.Of(st).Write(ctx, class, half.copy(), journal.Change{Op: journal.Attach, Key: copies, Row: row}, end)
+	return st.Write(ctx, class, half.copy(), journal.Change{Op: journal.Attach, Key: copies, Row: row}, end)
 }
 
 // publishClaim stores the result of holder.Claims.

@@ -38,7 +38,7 @@ func (f *fixture) evict() {
 
 // reopen makes the journal and the Coordinator forget all that is not in the log.
 func (f *fixture) reopen() {
-	must(f.t, f.o.Scheduler.Close())
+	must(f.t, f.scheduler.Close())
 	f.open(f.o.Settings)
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/quota"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/node/journal"
+	"github.com/warmlog/warmlog/internal/store/work"
 )
 
 // place has the queue offset and the physical offset of an original half message.
@@ -47,7 +48,7 @@ func (c *Coordinator) setCount(ctx context.Context, open int64) {
 		return
 	}
 	c.owners.Prune(func(all []place) (ended []place) {
-		_ = c.o.Scheduler.Journal().Do(ctx, func(st *journal.State) error { // the next round retries
+		_ = c.o.Journal.Do(ctx, work.Class{}, func(st *journal.State) error { // the next round retries
 			ended = slices.DeleteFunc(all, func(p place) bool { return isOpen(st, p) })
 			return nil
 		})

@@ -8,7 +8,6 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
@@ -51,10 +50,10 @@ func (c *Coordinator) importMarks(ctx context.Context, class work.Class) error {
 	default:
 		below = c.trustedProgress(ctx, last)
 	}
-	if err := private.Of(c.group).As(class).Skip(ctx, protocol.HalfTopic, 0, below); err != nil {
+	if err := c.group.As(class).Skip(ctx, protocol.HalfTopic, 0, below); err != nil {
 		return err
 	}
-	_, oldest, err := private.Of(c.group).As(class).Backlog(ctx, protocol.HalfTopic, 0)
+	_, oldest, err := c.group.As(class).Backlog(ctx, protocol.HalfTopic, 0)
 	if err != nil {
 		return err
 	}
@@ -92,13 +91,13 @@ func (c *Coordinator) skipMarked(ctx context.Context, class work.Class, first in
 			}
 		}
 		if len(ended) >= importBatch {
-			if err := private.Of(c.group).As(class).Skip(ctx, protocol.HalfTopic, 0, 0, ended...); err != nil {
+			if err := c.group.As(class).Skip(ctx, protocol.HalfTopic, 0, 0, ended...); err != nil {
 				return err
 			}
 			ended = ended[:0]
 		}
 	}
-	return private.Of(c.group).As(class).Skip(ctx, protocol.HalfTopic, 0, 0, ended...)
+	return c.group.As(class).Skip(ctx, protocol.HalfTopic, 0, 0, ended...)
 }
 
 // importBatch is the number of imported transactions that share a sync.

@@ -8,7 +8,6 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/internal/quota"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
@@ -33,7 +32,7 @@ func (c *Coordinator) Recheck(ctx context.Context, named *message.View) error {
 		return unavailable(err)
 	}
 	class := work.Class{Origin: work.Accepted}
-	return private.Of(c.o.Scheduler.Journal()).Commit(ctx, class, func(st *journal.State) error {
+	return c.o.Journal.Commit(ctx, class, func(st *journal.State) error {
 		if _, open := st.Table(copies).Get(half.PhysicalOffset()); open {
 			return nil
 		}
@@ -48,7 +47,7 @@ func (c *Coordinator) Recheck(ctx context.Context, named *message.View) error {
 		}
 		row := journal.Row{ID: half.PhysicalOffset(), Value: half.PhysicalOffset(), Due: c.o.Store.Now().UnixMilli()}
 		attach := journal.Change{Op: journal.Attach, Key: copies, Row: row}
-		return private.Of(st).Write(ctx, class, half.copy(), attach, settlement(abandoned.PhysicalOffset()))
+		return st.Write(ctx, class, half.copy(), attach, settlement(abandoned.PhysicalOffset()))
 	})
 }
 

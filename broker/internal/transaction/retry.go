@@ -7,6 +7,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/node/journal"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -17,8 +18,8 @@ import (
 // back while the producer was still retrying. Its commit would then have no effect, so the retry must fail.
 func (c *Coordinator) CheckRetry(ctx context.Context, first warmlog.Appended, topic, key string) error {
 	open := false
-	j := c.o.Scheduler.Journal()
-	err := j.Do(ctx, func(st *journal.State) error {
+	j := c.o.Journal
+	err := j.Do(ctx, work.Class{}, func(st *journal.State) error {
 		open = isOpen(st, place{first.QueueOffset, first.PhysicalOffset})
 		return nil
 	})
@@ -26,7 +27,7 @@ func (c *Coordinator) CheckRetry(ctx context.Context, first warmlog.Appended, to
 		return err
 	}
 	// Only a message below the high watermark is found.
-	if err := j.Commit(ctx, func(*journal.State) error { return nil }); err != nil {
+	if err := j.Commit(ctx, work.Class{}, func(*journal.State) error { return nil }); err != nil {
 		return err
 	}
 	commit, err := c.findNewest(ctx, topic, key, func(v *message.View) bool {

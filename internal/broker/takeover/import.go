@@ -8,7 +8,6 @@ import (
 	"strconv"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -41,7 +40,7 @@ type importRun struct {
 
 // do is Journal.Do within the term of the run.
 func (r *importRun) do(ctx context.Context, f func(*journal.State) error) error {
-	return private.Of(r.journal).Do(ctx, r.class, func(st *journal.State) error {
+	return r.journal.Do(ctx, r.class, func(st *journal.State) error {
 		if st.Term() != r.term {
 			return fmt.Errorf("%w: the role has changed", warmlog.ErrRole)
 		}
@@ -59,12 +58,12 @@ func (r *importRun) record(ctx context.Context, id progressRow) error {
 
 // write writes changes without a message.
 func (r *importRun) write(ctx context.Context, changes ...journal.Change) error {
-	return r.do(ctx, func(st *journal.State) error { return private.Of(st).Write(ctx, r.class, nil, changes...) })
+	return r.do(ctx, func(st *journal.State) error { return st.Write(ctx, r.class, nil, changes...) })
 }
 
 // commit waits until the writes so far have the store's durability and replicas.
 func (r *importRun) commit(ctx context.Context) error {
-	return private.Of(r.journal).Commit(ctx, r.class, func(*journal.State) error { return nil })
+	return r.journal.Commit(ctx, r.class, func(*journal.State) error { return nil })
 }
 
 // begin makes slaves keep their segments, and continue the import if they become the master.
@@ -99,7 +98,7 @@ func (r *importRun) importPops(ctx context.Context) error {
 	}
 	for at, p := range positions {
 		err := r.do(ctx, func(st *journal.State) error {
-			return private.Of(st).Write(ctx, r.class, nil, r.merge(st, at, p)...)
+			return st.Write(ctx, r.class, nil, r.merge(st, at, p)...)
 		})
 		if err != nil {
 			return fmt.Errorf("group %s in %s/%d: %w", at.group, at.topic, at.queue, err)
@@ -184,7 +183,7 @@ func (r *importRun) reviewTimer(ctx context.Context, st *journal.State, id int64
 		return nil
 	}
 	deletion := journal.Change{Op: journal.Delete, Key: timersKey, Row: journal.Row{ID: id}}
-	return private.Of(st).Write(ctx, r.class, nil, deletion)
+	return st.Write(ctx, r.class, nil, deletion)
 }
 
 // importTimers appends the waiting messages to the journal, as the scheduler does.
@@ -223,7 +222,7 @@ func (r *importRun) importTimer(ctx context.Context, st *journal.State, v *messa
 	source := message.Property{Name: journal.PropSource, Value: strconv.FormatInt(row.ID, 10)}
 	m.Properties = append(m.Properties, source)
 	attach := journal.Change{Op: journal.Attach, Key: timersKey, Row: row}
-	err := private.Of(st).Write(ctx, r.class, m, attach, advance(timersRow, row.ID))
+	err := st.Write(ctx, r.class, m, attach, advance(timersRow, row.ID))
 	if err == nil {
 		r.imported.Timers++
 	}

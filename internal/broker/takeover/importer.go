@@ -42,9 +42,10 @@ type Options struct {
 // Importer imports RocketMQ's work whenever its store is a master whose log has some that was not imported. Its methods
 // may be called concurrently.
 type Importer struct {
-	o     Options
-	store *warmlog.Store
-	mark  atomic.Pointer[layout.Takeover] // immutable
+	o       Options
+	store   *warmlog.Store
+	journal *journal.Journal
+	mark    atomic.Pointer[layout.Takeover] // immutable
 	// settled is the last term in which nothing was left to import, or -1.
 	settled atomic.Int64
 }
@@ -53,7 +54,7 @@ type Importer struct {
 // of a master until the import is complete, and needs no Close.
 func NewImporter(o Options) *Importer {
 	o.MaxTimers = cmp.Or(o.MaxTimers, defaultMaxTimers)
-	im := &Importer{o: o, store: o.Scheduler.Store()}
+	im := &Importer{o: o, store: o.Scheduler.Store(), journal: journal.Find(o.Scheduler.Store())}
 	mark := layout.ReadTakeover(im.paths())
 	im.mark.Store(&mark)
 	im.settled.Store(-1)
@@ -65,7 +66,7 @@ func (im *Importer) paths() layout.Store { return layout.Store(im.store.Dir()) }
 
 // pending returns the import that the master has to run, without its scan, or nil.
 func (im *Importer) pending(ctx context.Context, class work.Class) (*importRun, error) {
-	r := &importRun{store: im.store, journal: im.o.Scheduler.Journal(), class: class, term: im.store.Replica().Term()}
+	r := &importRun{store: im.store, journal: im.journal, class: class, term: im.store.Replica().Term()}
 	mark := im.mark.Load()
 	isNeeded := mark.Stage == layout.Accepted
 	var err error

@@ -191,11 +191,11 @@ func (s *State) move(ctx context.Context, class work.Class, k Key, id int64) err
 		return err
 	}
 	if v == nil {
-		return s.writeAs(ctx, class, nil, Change{Op: Delete, Key: k, Row: Row{ID: id}})
+		return s.Write(ctx, class, nil, Change{Op: Delete, Key: k, Row: Row{ID: id}})
 	}
 	m := MessageOf(v)
 	m.Topic, m.QueueID, m.PreparedTransactionOffset = warmlog.JournalTopic, work.CopyQueue, dueOf(v)
-	if err := s.writeAs(ctx, class, m, Change{Op: Attach, Key: k, Row: r}); err != nil {
+	if err := s.Write(ctx, class, m, Change{Op: Attach, Key: k, Row: r}); err != nil {
 		return fmt.Errorf("copy waiting message %d: %w", id, err)
 	}
 	if s.spares != nil {

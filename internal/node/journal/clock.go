@@ -88,13 +88,13 @@ func (s *State) followClock(ctx context.Context, reading time.Time) error {
 	}
 	c.isFollowed = false
 	class := work.Class{Origin: work.Repeatable, ReplicasOptional: true}
-	if err := s.writeAs(ctx, class, nil, s.planSteps(now, forward)...); err != nil {
+	if err := s.Write(ctx, class, nil, s.planSteps(now, forward)...); err != nil {
 		return err
 	}
 	if err := s.correctTimers(ctx, class, now); err != nil {
 		return err
 	}
-	if err := s.writeAs(ctx, class, nil, s.planLeases(now)...); err != nil {
+	if err := s.Write(ctx, class, nil, s.planLeases(now)...); err != nil {
 		return err
 	}
 	c.isFollowed, c.nextEnd = true, math.MaxInt64
@@ -154,7 +154,7 @@ func (s *State) correctTimers(ctx context.Context, class work.Class, now int64) 
 			"behind", time.UnixMilli(newest).Sub(time.UnixMilli(now)))
 		changes = append(changes, step{id: s.Token(), at: now, size: newest - now}.change())
 	}
-	if err := s.writeAs(ctx, class, nil, changes...); err != nil {
+	if err := s.Write(ctx, class, nil, changes...); err != nil {
 		return err
 	}
 	if isSetBack {

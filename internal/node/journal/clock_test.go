@@ -12,14 +12,14 @@ import (
 func TestStepForwardReducesAStepBack(t *testing.T) {
 	const hour = int64(time.Hour / time.Millisecond)
 	j, ctx := open(t), t.Context()
-	storetest.Must(t, j.Do(ctx, func(s *State) error {
+	storetest.Must(t, j.Do(ctx, work.Class{}, func(s *State) error {
 		timer := Row{ID: s.Token(), Due: s.clock.written + 100*hour, Token: 1<<tokenBits - 1}
-		storetest.Must(t, s.Write(ctx, nil, Change{Key: timers, Row: timer}))
+		storetest.Must(t, s.Write(ctx, work.Class{}, nil, Change{Key: timers, Row: timer}))
 		now := s.clock.written - 3*hour
 		storetest.Must(t, s.followClock(ctx, time.UnixMilli(now)))
 		for _, want := range []int64{2 * hour, hour, 0} {
 			now += hour
-			storetest.Must(t, s.Write(ctx, nil, s.planSteps(now, hour)...))
+			storetest.Must(t, s.Write(ctx, work.Class{}, nil, s.planSteps(now, hour)...))
 			storetest.Must(t, s.correctTimers(ctx, work.Class{}, now))
 			if got, _ := s.Table(timers).First(); timer.Due-got.Due != want || got.Token != timer.Token {
 				t.Errorf("the timer is %+v, want it %d ms before %+v", got, want, timer)

@@ -149,7 +149,7 @@ func (j *Journal) compact(ctx context.Context, below int64, forced bool) error {
 		return err
 	}
 	var keepPoint int64
-	err := j.doAs(ctx, class, func(s *State) error {
+	err := j.Do(ctx, class, func(s *State) error {
 		if below > 0 { // after a crash, groups would otherwise report the messages of the segment as lost
 			_ = s.saveAll(ctx, work.Saving) // a full disk must be freed nevertheless
 		}
@@ -180,7 +180,7 @@ func (j *Journal) compact(ctx context.Context, below int64, forced bool) error {
 // askHolders returns the lowest physical offset that holders need, and makes the keep point cover it.
 func (j *Journal) askHolders(ctx context.Context, class work.Class) (held int64, err error) {
 	var asking *State
-	err = j.doAs(ctx, class, func(s *State) error {
+	err = j.Do(ctx, class, func(s *State) error {
 		asking, s.lowered = s, noKeepPoint
 		return nil
 	})
@@ -191,7 +191,7 @@ func (j *Journal) askHolders(ctx context.Context, class work.Class) (held int64,
 	if err != nil {
 		return 0, err
 	}
-	return held, j.doAs(ctx, class, func(s *State) error {
+	return held, j.Do(ctx, class, func(s *State) error {
 		if s != asking {
 			return fmt.Errorf("%w: the role has changed", warmlog.ErrRole)
 		}
@@ -206,7 +206,7 @@ func (j *Journal) raiseKeepPoint(ctx context.Context, class work.Class, below in
 		return err
 	}
 	ids := map[Key][]int64{}
-	err := j.doAs(ctx, class, func(s *State) error {
+	err := j.Do(ctx, class, func(s *State) error {
 		for k, t := range s.tables {
 			for r := range t.All() {
 				if r.size > 0 && r.body < below {
@@ -250,7 +250,7 @@ func (j *Journal) releaseHolders(ctx context.Context, class work.Class, below in
 	if held < below {
 		return fmt.Errorf("the record at %d is still needed", held)
 	}
-	return j.doAs(ctx, class, func(s *State) error {
+	return j.Do(ctx, class, func(s *State) error {
 		s.copied += max(0, s.end-before)
 		return nil
 	})
@@ -258,7 +258,7 @@ func (j *Journal) releaseHolders(ctx context.Context, class work.Class, below in
 
 // copyStep is Do for the writes of a compaction. It counts their bytes.
 func (j *Journal) copyStep(ctx context.Context, class work.Class, f func(*State) error) error {
-	return j.doAs(ctx, class, func(s *State) error {
+	return j.Do(ctx, class, func(s *State) error {
 		before := j.parts.Appender.End()
 		s.compacting = true
 		err := f(s)

@@ -1,4 +1,4 @@
-// Package journal keeps the state of packages schedule and group in the commit log. Most programs use only those.
+// Package journal keeps the state of packages schedule and group in the commit log.
 //
 // The state is a set of tables in the master's memory. Each change is first appended to queue 0 of
 // [warmlog.JournalTopic], so the state is as durable as messages and replicates with them. A new master replays that
@@ -54,9 +54,6 @@ const noKeepPoint = math.MaxInt64
 
 // Journal is the journal of a store. Its methods may be called concurrently.
 type Journal struct {
-	//lint:ignore U1000 package private uses it
-	journalAccess
-
 	store  *warmlog.Store
 	parts  *parts.Parts
 	ledger *work.Ledger
@@ -67,7 +64,7 @@ type Journal struct {
 	// hasUnsaved is set if the state may have changes that are in memory only. It is stored with mu held. It saves
 	// warmlog.Store.Sync the wait for mu, which a replay holds for long.
 	hasUnsaved atomic.Bool
-	sharers    atomic.Int32 // calls of shareAs
+	sharers    atomic.Int32 // calls of Share
 
 	mu       lock   // guards the rest
 	state    *State // nil: not loaded
@@ -79,9 +76,6 @@ type Journal struct {
 
 // State has the tables of one term as the master. It may be used only within [Journal.Do] and [Journal.Commit].
 type State struct {
-	//lint:ignore U1000 package private uses it
-	stateAccess
-
 	j       *Journal
 	term    int64
 	tables  map[Key]*Table
@@ -92,6 +86,7 @@ type State struct {
 	// version rises with each change of the tables of groups.
 	version int64
 	buf     []byte
+	scratch []Change // see Scratch
 	last    warmlog.Appended
 	resets  []Change // of findRestarted; written before any other record
 	// current is set in Journal.state. Any other state is private to its reader, and changes nothing outside itself.
@@ -127,6 +122,16 @@ func Open(store *warmlog.Store, logger *slog.Logger) (*Journal, error) {
 	}
 	j.ledger.Open(ledgerJournal{j})
 	return j, nil
+}
+
+// Find returns the open journal of a store, or nil.
+func Find(store *warmlog.Store) *Journal {
+	ledger := parts.Of(store).Work
+	if ledger == nil { // the store is read-only
+		return nil
+	}
+	open, _ := ledger.Journal().(ledgerJournal)
+	return open.j
 }
 
 // Close ends all writes. Later calls fail with [warmlog.ErrClosed].
@@ -177,21 +182,17 @@ func (j *Journal) wakeGroup(group string) {
 }
 
 // Do calls f with exclusive access to the state. An error does not undo earlier writes of f. On a slave, Do fails with
-// [warmlog.ErrRole].
-func (j *Journal) Do(ctx context.Context, f func(*State) error) error {
-	return j.doAs(ctx, work.Class{}, f)
-}
-
-// doAs is [Journal.Do] with a class for the writes that the journal has to make before it calls f.
-func (j *Journal) doAs(ctx context.Context, class work.Class, f func(*State) error) error {
+// [warmlog.ErrRole]. class is that of the writes that the journal has to make before it calls f.
+func (j *Journal) Do(ctx context.Context, class work.Class, f func(*State) error) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	_ = j.state.writeStaged() // their callers get the error
 	return j.doLocked(ctx, class, f)
 }
 
-// peekAs is doAs for a function that may see staged changes, which can still be taken back.
-func (j *Journal) peekAs(ctx context.Context, class work.Class, f func(*State) error) error {
+// Peek is Do for a function that plans a call of Share. It sees the changes that other calls have staged, which can
+// still be taken back.
+func (j *Journal) Peek(ctx context.Context, class work.Class, f func(*State) error) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.doLocked(ctx, class, f)
@@ -222,7 +223,7 @@ func (j *Journal) doLocked(ctx context.Context, class work.Class, f func(*State)
 	s := j.state
 	s.dropDeleted()
 	if s.resets != nil { // a new master finds them again
-		if err := s.writeAs(ctx, class.WithReplicasOptional(true), nil, s.resets...); err != nil {
+		if err := s.Write(ctx, class.WithReplicasOptional(true), nil, s.resets...); err != nil {
 			return err
 		}
 		s.resets = nil
@@ -240,17 +241,20 @@ func (j *Journal) doLocked(ctx context.Context, class work.Class, f func(*State)
 
 // Commit is like Do, and then waits until the state that f has seen has the store's durability and replicas. Concurrent
 // calls share syncs. If the wait fails, the writes stay in the log and in effect.
-func (j *Journal) Commit(ctx context.Context, f func(*State) error) error {
-	return j.commitAs(ctx, work.Class{}, f)
-}
-
-// commitAs is [Journal.Commit] with a class. That applies as in doAs, and decides whether the wait needs replicas.
-func (j *Journal) commitAs(ctx context.Context, class work.Class, f func(*State) error) error {
+//
+// class applies as in Do, and decides whether the wait needs replicas.
+func (j *Journal) Commit(ctx context.Context, class work.Class, f func(*State) error) error {
 	var wait waitFunc
-	err := j.doAs(ctx, class, func(s *State) error {
+	err := j.Do(ctx, class, func(s *State) error {
 		defer func() { wait = s.wait }()
 		return f(s)
 	})
+	return finish(ctx, class, wait, err)
+}
+
+// CommitShared is [Journal.Share] with the wait.
+func (j *Journal) CommitShared(ctx context.Context, class work.Class, f func(*State) error) error {
+	wait, err := j.Share(ctx, class, f)
 	return finish(ctx, class, wait, err)
 }
 
@@ -264,6 +268,9 @@ func finish(ctx context.Context, class work.Class, wait waitFunc, err error) err
 
 // Term returns the [warmlog.Replica.Term] of the state.
 func (s *State) Term() int64 { return s.term }
+
+// Version returns a number that rises with each change of a group's tables.
+func (s *State) Version() int64 { return s.version }
 
 // Table returns a table. It is valid until the next write.
 func (s *State) Table(k Key) *Table {

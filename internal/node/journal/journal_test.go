@@ -28,7 +28,9 @@ func TestReplayIsBoundedAndSurvivesCorruptSnapshot(t *testing.T) {
 	j, ctx := open(t), t.Context()
 	for id := range int64(100) {
 		changes := slices.Repeat([]Change{{Key: table, Row: Row{ID: id}}}, 500)
-		storetest.Must(t, j.Do(ctx, func(s *State) error { return s.Write(ctx, nil, changes...) }))
+		storetest.Must(t, j.Do(ctx, work.Class{}, func(s *State) error {
+			return s.Write(ctx, work.Class{}, nil, changes...)
+		}))
 	}
 	s, err := j.load(ctx, 1)
 	if storetest.Must(t, err); s.rows != 100 || s.changes > 2*minReplay {
@@ -43,9 +45,9 @@ func TestReplayIsBoundedAndSurvivesCorruptSnapshot(t *testing.T) {
 
 func TestStateOfEarlierTermCannotWrite(t *testing.T) {
 	j, ctx := open(t), t.Context()
-	err := j.Do(ctx, func(s *State) error {
+	err := j.Do(ctx, work.Class{}, func(s *State) error {
 		storetest.Must(t, errors.Join(j.store.SetRole(ctx, getmessage.Slave), j.store.SetRole(ctx, getmessage.Master)))
-		return s.Write(ctx, nil, Change{Key: table})
+		return s.Write(ctx, work.Class{}, nil, Change{Key: table})
 	})
 	if !errors.Is(err, warmlog.ErrRole) {
 		t.Error(err)
@@ -68,7 +70,7 @@ func TestSnapshotMayExceedMaxUnsynced(t *testing.T) {
 	store, ctx := storetest.Create(t, t.TempDir(), warmlog.Options{MaxUnsynced: 1 << 10}), t.Context()
 	j, err := Open(store, slog.New(slog.DiscardHandler))
 	storetest.Must(t, err)
-	storetest.Must(t, j.Do(ctx, func(s *State) error {
+	storetest.Must(t, j.Do(ctx, work.Class{}, func(s *State) error {
 		for id := range int64(5000) {
 			s.apply([]Change{{Key: table, Row: Row{ID: id}}}, 0, 0)
 		}
@@ -83,8 +85,9 @@ func BenchmarkTimers(b *testing.B) {
 	storetest.Must(b, err)
 	m := &message.Message{Topic: warmlog.JournalTopic, QueueID: BodyQueue, Body: make([]byte, 100)}
 	for b.Loop() {
-		storetest.Must(b, j.Do(ctx, func(s *State) error {
-			return s.Write(ctx, m, Change{Op: Attach, Key: Key{Kind: Timers}, Row: Row{ID: s.Token(), Due: rand.Int64N(1 << 41)}})
+		storetest.Must(b, j.Do(ctx, work.Class{}, func(s *State) error {
+			row := Row{ID: s.Token(), Due: rand.Int64N(1 << 41)}
+			return s.Write(ctx, work.Class{}, m, Change{Op: Attach, Key: Key{Kind: Timers}, Row: row})
 		}))
 	}
 	storetest.Must(b, store.Dispatch(ctx))

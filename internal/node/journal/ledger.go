@@ -26,13 +26,8 @@ func positionOf(k Key, offset int64) work.Position {
 // ledgerJournal implements [work.Journal].
 type ledgerJournal struct{ j *Journal }
 
-// Commit lets package workgroups change the journal of a store without its scheduler.
-func (l ledgerJournal) Commit(ctx context.Context, f func(*State) error) error {
-	return l.j.Commit(ctx, f)
-}
-
 func (l ledgerJournal) LowerKeepPoint(ctx context.Context, physical int64) error {
-	return l.j.Do(ctx, func(s *State) error {
+	return l.j.Do(ctx, work.Class{}, func(s *State) error {
 		s.lowered = min(s.lowered, physical)
 		return s.hold(ctx, min(s.held, physical))
 	})
@@ -62,7 +57,7 @@ func (l ledgerJournal) SaveAll(ctx context.Context) error {
 	if !l.j.hasUnsaved.Load() {
 		return nil
 	}
-	return l.j.Do(ctx, func(s *State) error {
+	return l.j.Do(ctx, work.Class{}, func(s *State) error {
 		err := s.saveAll(ctx, work.Progress)
 		l.j.hasUnsaved.Store(err != nil)
 		return err
@@ -70,12 +65,13 @@ func (l ledgerJournal) SaveAll(ctx context.Context) error {
 }
 
 func (l ledgerJournal) SaveQueues(ctx context.Context, queues map[consumequeue.Named]bool) {
-	_ = l.j.Do(ctx, func(s *State) error { return s.saveQueues(ctx, queues) }) // Positions shows what is left
+	// After an error, Positions shows what is left.
+	_ = l.j.Do(ctx, work.Class{}, func(s *State) error { return s.saveQueues(ctx, queues) })
 }
 
 // Positions returns the oldest unacknowledged offsets. A slave replays the journal for them.
 func (l ledgerJournal) Positions(ctx context.Context) (all []work.Position, err error) {
-	err = l.j.Do(ctx, func(s *State) error {
+	err = l.j.Do(ctx, work.Class{}, func(s *State) error {
 		all = s.positions()
 		return nil
 	})

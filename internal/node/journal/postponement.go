@@ -3,6 +3,8 @@ package journal
 import (
 	"context"
 	"fmt"
+
+	"github.com/warmlog/warmlog/internal/store/work"
 )
 
 // postponements has the waiting messages whose delivery has failed, by ID. The log does not have the causes.
@@ -11,7 +13,7 @@ type postponements struct{ failed map[int64]error }
 // Postpone gives a waiting message whose delivery has failed a later due time, so that it blocks no others.
 func (s *State) Postpone(ctx context.Context, k Key, r Row, due int64, cause error) error {
 	r.Due = due
-	if err := s.Write(ctx, nil, Change{Key: k, Row: r}); err != nil {
+	if err := s.Write(ctx, work.Class{}, nil, Change{Key: k, Row: r}); err != nil {
 		return err
 	}
 	if s.failed == nil {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/work"
 )
 
 // ReadTable replays the journal of a store, and returns a copy of one table. It writes nothing, so it also works on a
@@ -21,17 +22,14 @@ func ReadTable(ctx context.Context, store *warmlog.Store, k Key) (*Table, error)
 // Read calls f with the state of any store. f must not write. A master with an open journal has the state in memory.
 // Any other store replays the journal for each call.
 func Read(ctx context.Context, store *warmlog.Store, f func(*State) error) error {
-	if ledger := parts.Of(store).Work; ledger != nil {
-		open, isOpen := ledger.Journal().(ledgerJournal)
-		if isOpen {
-			called := false
-			err := open.j.Do(ctx, func(s *State) error {
-				called = true
-				return f(s)
-			})
-			if called {
-				return err
-			}
+	if j := Find(store); j != nil {
+		called := false
+		err := j.Do(ctx, work.Class{}, func(s *State) error {
+			called = true
+			return f(s)
+		})
+		if called {
+			return err
 		}
 	}
 	s, err := replayStore(ctx, store)

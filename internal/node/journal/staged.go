@@ -13,7 +13,7 @@ import (
 // one that continues writes the changes of all. If the store refuses that record, they are taken back.
 //
 // Invariant: no call returns before its staged changes are written or taken back. They are written before any other
-// record, and only the functions of peekAs and shareAs see them.
+// record, and only the functions of Peek and Share see them.
 
 // maxStaged limits the changes of a shared record. Each new one is compared with all of them.
 const maxStaged = 128
@@ -37,13 +37,13 @@ type outcome struct {
 	isKnown atomic.Bool
 }
 
-// shareAs is doAs for a function whose leases and acknowledgements may share a record with those of concurrent calls.
+// Share is Do for a function whose leases and acknowledgements may share a record with those of concurrent calls.
 // It returns the wait for the state that f has seen.
-func (j *Journal) shareAs(ctx context.Context, class work.Class, f func(*State) error) (wait waitFunc, err error) {
+func (j *Journal) Share(ctx context.Context, class work.Class, f func(*State) error) (wait waitFunc, err error) {
 	j.sharers.Add(1)
 	defer j.sharers.Add(-1)
 	var o *outcome
-	err = j.peekAs(ctx, class, func(s *State) error {
+	err = j.Peek(ctx, class, func(s *State) error {
 		s.staged.isOpen = j.sharers.Load() > 1
 		defer func() { s.staged.isOpen, o, wait = false, s.staged.outcome, s.wait }()
 		return f(s)

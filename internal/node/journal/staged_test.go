@@ -14,6 +14,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -26,20 +27,20 @@ func leaseOf(offset int64) []Change {
 
 func ackOf(offset int64) Change { return Change{Op: Delete, Key: table, Row: Row{ID: offset}} }
 
-// stageOnly does what a call of shareAs does before it lets other calls run.
+// stageOnly does what a call of Share does before it lets other calls run.
 func stageOnly(t *testing.T, j *Journal, changes ...Change) (o *outcome) {
 	t.Helper()
-	storetest.Must(t, j.peekAs(t.Context(), sharedClass, func(s *State) error {
+	storetest.Must(t, j.Peek(t.Context(), sharedClass, func(s *State) error {
 		s.staged.isOpen = true
 		defer func() { s.staged.isOpen, o = false, s.staged.outcome }()
-		return s.writeAs(t.Context(), sharedClass, nil, changes...)
+		return s.Write(t.Context(), sharedClass, nil, changes...)
 	}))
 	return o
 }
 
 // share writes changes as a worker does.
 func share(ctx context.Context, j *Journal, changes ...Change) error {
-	_, err := j.shareAs(ctx, sharedClass, func(s *State) error { return s.writeAs(ctx, sharedClass, nil, changes...) })
+	_, err := j.Share(ctx, sharedClass, func(s *State) error { return s.Write(ctx, sharedClass, nil, changes...) })
 	return err
 }
 
@@ -63,7 +64,7 @@ func values(s *State) map[rowName]int64 {
 // agreedRows returns the rows in memory, after it has compared them with a replay.
 func agreedRows(t *testing.T, j *Journal) (inMemory map[rowName]int64) {
 	t.Helper()
-	storetest.Must(t, j.Do(t.Context(), func(s *State) error {
+	storetest.Must(t, j.Do(t.Context(), work.Class{}, func(s *State) error {
 		inMemory = values(s)
 		return nil
 	}))
@@ -111,7 +112,7 @@ func shareAtOnce(t *testing.T, j *Journal, calls int, changes func(call int64) [
 	t.Helper()
 	errs := make([]error, calls)
 	var calling sync.WaitGroup
-	storetest.Must(t, j.Do(t.Context(), func(*State) error {
+	storetest.Must(t, j.Do(t.Context(), work.Class{}, func(*State) error {
 		for i := range errs {
 			calling.Go(func() { errs[i] = share(t.Context(), j, changes(int64(i))...) })
 		}
@@ -139,7 +140,7 @@ func TestOtherCallsSeeNoStagedChange(t *testing.T) {
 	stageOnly(t, j, leaseOf(0)...)
 	stageOnly(t, j, leaseOf(1)...)
 	o := stageOnly(t, j, ackOf(0))
-	storetest.Must(t, j.Do(t.Context(), func(*State) error {
+	storetest.Must(t, j.Do(t.Context(), work.Class{}, func(*State) error {
 		if n := len(records(t, j)); n != 1 || !o.isKnown.Load() || o.err != nil {
 			t.Errorf("%d records; the outcome is known: %t, %v", n, o.isKnown.Load(), o.err)
 		}
@@ -190,7 +191,7 @@ func TestStagedChangesStayInMemoryOnAFullDisk(t *testing.T) {
 	stageOnly(t, j, leaseOf(1)...)
 	o := stageOnly(t, j, ackOf(0))
 	isFull.Store(true)
-	storetest.Must(t, j.Do(t.Context(), func(*State) error { return nil }))
+	storetest.Must(t, j.Do(t.Context(), work.Class{}, func(*State) error { return nil }))
 	if n := len(records(t, j)); n != 1 || o.err != nil {
 		t.Fatalf("%d records, and the error %v", n, o.err)
 	}

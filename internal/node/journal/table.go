@@ -6,8 +6,6 @@ import (
 	"iter"
 	"maps"
 	"slices"
-
-	"github.com/warmlog/warmlog/internal/node/holders"
 )
 
 // Kind is the purpose of a table. The values are stored.
@@ -53,15 +51,9 @@ type Table struct {
 	rows  rowHeap
 	stamp int64 // of its first change
 	// ids has the IDs in ascending order, with some of deleted rows. It is nil until LowestID is called.
-	ids []int64
-	//lint:ignore U1000 package holders uses it
-	holderSlot
+	ids     []int64
+	holders HolderIndex // nil until Holders is called
 }
-
-// holderSlot has the index of a table of receipts by their holders.
-//
-//lint:ignore U1000 package holders uses it
-type holderSlot = holders.Slot
 
 // Len returns the number of rows.
 func (t *Table) Len() int {
@@ -155,10 +147,10 @@ func (t *Table) put(r Row) {
 	}
 	if !ok {
 		i, h.list = len(h.list), append(h.list, r)
-		holders.Of(t).Add(r.Token, r.ID)
+		t.holders.add(r.Token, r.ID)
 	} else if old := h.list[i].Token; old != r.Token {
-		holders.Of(t).Remove(old, r.ID)
-		holders.Of(t).Add(r.Token, r.ID)
+		t.holders.remove(old, r.ID)
+		t.holders.add(r.Token, r.ID)
 	}
 	h.list[i], h.index[r.ID] = r, i
 	heap.Fix(h, i)
@@ -177,7 +169,7 @@ func (t *Table) update(change func(Row) Row) {
 
 func (t *Table) remove(id int64) {
 	if i, ok := t.rows.index[id]; ok {
-		holders.Of(t).Remove(t.rows.list[i].Token, id)
+		t.holders.remove(t.rows.list[i].Token, id)
 		heap.Remove(&t.rows, i)
 		t.rows.shrink()
 	}

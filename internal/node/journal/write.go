@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -17,23 +18,13 @@ import (
 //
 // Only new attachments are subject to Retention.RefuseAbove. Disk space is set aside for deliveries, and for the
 // deletion of tables. Other writes fail with [warmlog.ErrNoSpace] before they would take that space.
-func (s *State) Write(ctx context.Context, m *message.Message, changes ...Change) error {
-	return s.writeAs(ctx, work.Class{}, m, changes...)
-}
-
-// writeAs is [State.Write] with the class of the write.
-func (s *State) writeAs(ctx context.Context, class work.Class, m *message.Message, changes ...Change) error {
-	return s.writeAllAs(ctx, class, m, nil, changes...)
+func (s *State) Write(ctx context.Context, class work.Class, m *message.Message, changes ...Change) error {
+	return s.WriteAll(ctx, class, m, nil, changes...)
 }
 
 // WriteAll is like Write, and appends more messages directly after m, unless m is nil. A crash or fail-over can lose
 // them although the write takes effect.
-func (s *State) WriteAll(ctx context.Context, m *message.Message, more []*message.Message, changes ...Change) error {
-	return s.writeAllAs(ctx, work.Class{}, m, more, changes...)
-}
-
-// writeAllAs is [State.WriteAll] with the class of the write.
-func (s *State) writeAllAs(
+func (s *State) WriteAll(
 	ctx context.Context, class work.Class, m *message.Message, more []*message.Message, changes ...Change,
 ) error {
 	if m == nil && s.stage(class, changes) {
@@ -71,6 +62,13 @@ func (s *State) writeAllAs(
 		changes = changes[n:]
 	}
 	return nil
+}
+
+// Scratch returns an empty slice with room for n changes, which saves a frequent write an allocation. It is valid until
+// the next call.
+func (s *State) Scratch(n int) []Change {
+	s.scratch = slices.Grow(s.scratch[:0], n)
+	return s.scratch
 }
 
 // Last returns the place of the message that the last write has appended.

@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/work"
 )
 
 // Deletion returns the changes that delete the state of a group in some topics, or in all if there are none.
@@ -47,19 +48,16 @@ func Delete(ctx context.Context, store *warmlog.Store, group string) error {
 	return nil
 }
 
-// committer is the open journal, as the ledger has it.
-type committer interface {
-	Commit(context.Context, func(*journal.State) error) error
-}
-
 func deleteState(ctx context.Context, store *warmlog.Store, group string) error {
 	p := parts.Of(store)
 	if store.Role() != getmessage.Master {
 		return p.RefuseAsSlave(fmt.Errorf("%w: the store is a slave", warmlog.ErrRole))
 	}
-	j, ok := p.Work.Journal().(committer)
-	if !ok {
+	j := journal.Find(store)
+	if j == nil {
 		return errors.New("no scheduler is open: call schedule.Open first")
 	}
-	return j.Commit(ctx, func(st *journal.State) error { return st.Write(ctx, nil, Deletion(st, group, nil)...) })
+	return j.Commit(ctx, work.Class{}, func(st *journal.State) error {
+		return st.Write(ctx, work.Class{}, nil, Deletion(st, group, nil)...)
+	})
 }

@@ -1,4 +1,0 @@
-package group
-
-// Waiting returns the number of calls of all groups that wait in a line.
-func Waiting() int { return lines.Len() }

@@ -1,0 +1,496 @@
+package workqueue
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/generation"
+	"github.com/warmlog/warmlog/internal/files/remote"
+	"github.com/warmlog/warmlog/internal/node/journal"
+	"github.com/warmlog/warmlog/internal/node/workgroups"
+	"github.com/warmlog/warmlog/internal/store/history"
+	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/sources"
+	"github.com/warmlog/warmlog/internal/store/work"
+	"github.com/warmlog/warmlog/message"
+)
+
+// Batch is group.Batch.
+type Batch struct {
+	getmessage.Batch
+	Leases      []Lease
+	DeadLetters int
+	IsAtLimit   bool
+}
+
+// receiptWait waits for the record with the leases of a batch. It is nil if the log has none.
+type receiptWait = func(context.Context, work.Class) error
+
+func (b *Batch) reset() {
+	b.Release()
+	b.DeadLetters, b.IsAtLimit = 0, false
+	b.Leases, b.Bytes, b.Lost, b.Corrupt, b.Status = nil, 0, 0, nil, getmessage.OffsetOverflowOne
+}
+
+// Request is group.Request, with further fields for RocketMQ's pop.
+type Request struct {
+	Topic       string
+	QueueID     int32
+	Max         int
+	AckWait     time.Duration
+	Filter      getmessage.Filter
+	Start       int64
+	MustExist   bool
+	Holder      string // excludes Token
+	Ordered     bool
+	MaxAttempts int
+
+	// Rewind changes the batch that follows the invisible time in an ordered queue, as in RocketMQ. It has the oldest
+	// unacknowledged message and the next ones that pass Filter, even acknowledged or completed ones. Those count as
+	// second attempts.
+	Rewind bool
+	// Token is the token of the receipts, for protocols with short handles. 0: a new one. With Rewind, a caller that
+	// has lost a batch gets it again at once by repeating the token, which counts as the same attempt.
+	Token int64
+	// Continue adds to a batch that was shorter than Max: it is the NextOffset of the last call with the same Token.
+	// The messages of that token are then neither repeated, nor do they block a request with Ordered and Rewind.
+	Continue int64
+
+	// below, unless it is 0, is the offset at which new messages end for this request: see [work.Front].
+	below int64
+}
+
+func (r *Request) validate() error {
+	if r.Max < 0 || r.AckWait < 0 || r.MaxAttempts < 0 {
+		return fmt.Errorf("request: Max %d, AckWait %v and MaxAttempts %d must not be negative", r.Max, r.AckWait, r.MaxAttempts)
+	}
+	if r.Holder != "" && r.Token != 0 {
+		return errors.New("request: set Holder or Token, not both")
+	}
+	return cmp.Or(validHolder(r.Holder), validQueue(r.Topic, r.QueueID))
+}
+
+// repeats reports whether the request repeats the one that has made a lease.
+func (r *Request) repeats(lease journal.Row) bool {
+	return r.Rewind && r.Token != 0 && r.Token == lease.Token
+}
+
+// continues reports whether the request adds to the batch of a lease.
+func (r *Request) continues(lease journal.Row) bool {
+	return r.Continue > 0 && r.Token != 0 && r.Token == lease.Token
+}
+
+// plan is the next read of a queue. The read runs without the journal's lock, because it can wait for the disk. Its messages
+// are leased only if the plan is still the same afterwards.
+type plan struct {
+	term, generation int64
+	action           action
+	offset           int64
+	count            int
+	due              int64 // with idle and blocked: when a lease expires, in ms since 1970
+}
+
+type action uint8
+
+const (
+	blocked action = iota // by leases
+	idle                  // at the end of the queue
+	locate                // the group has no position, and a slave may have the first messages
+	leaseNew
+	leaseAgain
+	rewind
+	deadLetter
+)
+
+// next returns the cursor, or start if there is none. It first moves the cursor past completed messages.
+func (q queue) next(ctx context.Context, class work.Class, st *journal.State, start int64) (int64, error) {
+	if cursor, ok := st.Table(q.cursor).First(); ok {
+		start = cursor.Value
+	}
+	for {
+		done, ok := st.Table(q.completed).First()
+		if !ok || done.ID > start {
+			return start, nil
+		}
+		start = max(start, done.ID+1)
+		if err := st.Write(ctx, class, nil, q.moveTo(start), remove(q.completed, done.ID)); err != nil {
+			return 0, err
+		}
+	}
+}
+
+func (g *Group) plan(ctx context.Context, st *journal.State, req *Request, now int64) (plan, error) {
+	q := g.queue(req.Topic, req.QueueID)
+	p := plan{
+		term: st.Term(), generation: workgroups.DeletedBelow(g.store, req.Topic, req.QueueID),
+		count: min(cmp.Or(req.Max, 32), st.MaxChanges()-1),
+	}
+	if req.MustExist && st.Table(q.cursor).Len() == 0 {
+		return p, fmt.Errorf("%w: group %s in %s/%d", ErrNoPosition, g.name, req.Topic, req.QueueID)
+	}
+	if g.o.Ordered {
+		p.count = 1
+	}
+	leases, ordered := st.Table(q.leases), g.o.Ordered || req.Ordered
+	first, pending := leases.First()
+	if !pending || !ordered && req.continues(first) {
+		first.Due = math.MaxInt64
+	}
+	if req.Continue > 0 && ordered {
+		oldestID, _ := leases.LowestID()
+		oldest, _ := leases.Get(oldestID)
+		cursor, _ := st.Table(q.cursor).First()
+		switch {
+		case g.o.Ordered || !req.Rewind || !req.continues(oldest):
+			return plan{action: blocked, due: math.MaxInt64}, nil
+		case req.Continue < cursor.Value:
+			p.action, p.offset, p.count = rewind, req.Continue, min(p.count, g.o.MaxPending)
+			return p, nil
+		}
+		ordered, first.Due = false, math.MaxInt64
+	}
+	if ordered && pending {
+		first.Due = 0
+		for r := range leases.All() {
+			if first.ID = min(first.ID, r.ID); !req.repeats(r) {
+				first.Due = max(first.Due, r.Due)
+			}
+		}
+	}
+	if first.Due <= now {
+		expired := g.planExpired(p, leases, first.ID, req, now)
+		if oldest, _ := leases.Get(first.ID); ordered && req.Rewind && (expired.action == leaseAgain || req.repeats(oldest)) {
+			expired.action, expired.count = rewind, min(p.count, g.o.MaxPending)
+		}
+		return expired, nil
+	}
+	if p.count = min(p.count, g.o.MaxPending-leases.Len()); p.count <= 0 || ordered && pending {
+		return plan{action: blocked, due: first.Due}, nil
+	}
+	low, high, err := g.bounds(ctx, st, q)
+	if err != nil {
+		return p, err
+	}
+	isNew := st.Table(q.cursor).Len() == 0
+	if getsCursor := low < high || req.Start > First; isNew && getsCursor {
+		low = g.setBack(q, low)
+	}
+	if isNew && req.Start < high && parts.Of(g.store).History.HasOlder(ctx, req.Topic, req.QueueID) {
+		p.action = locate
+		return p, nil
+	}
+	if p.offset, err = q.next(ctx, g.class, st, min(max(req.Start, low), high)); err != nil {
+		return p, err
+	}
+	if p.offset > high || req.Start > First && st.Table(q.cursor).Len() == 0 {
+		p.offset = min(p.offset, high)
+		class := g.class
+		if req.Start > high && class.Origin == work.Repeatable { // after a crash, the queue can end elsewhere
+			class.Origin = work.New
+		}
+		err = st.Write(ctx, class, nil, q.moveTo(p.offset))
+	}
+	if req.below > 0 {
+		high = max(min(high, req.below), p.offset)
+		p.count = int(min(int64(p.count), high-p.offset))
+	}
+	if p.action = leaseNew; p.offset == high {
+		p.action, p.due = idle, first.Due
+	}
+	return p, err
+}
+
+// planExpired plans the read of consecutive messages whose leases have expired.
+func (g *Group) planExpired(p plan, leases *journal.Table, offset int64, req *Request, now int64) plan {
+	maxAttempts := req.MaxAttempts
+	if maxAttempts == 0 && len(g.o.Backoff) > 0 {
+		maxAttempts = len(g.o.Backoff) + 1
+	}
+	n := 0
+	for ; n < p.count; n++ {
+		r, ok := leases.Get(offset + int64(n))
+		if !ok || r.Due > now || req.continues(r) || maxAttempts > 0 && r.Value >= int64(maxAttempts) {
+			break
+		}
+	}
+	if p.action, p.offset, p.count = leaseAgain, offset, n; n == 0 {
+		p.action, p.count = deadLetter, 1
+	}
+	return p
+}
+
+var errNilBatch = errors.New("take: the batch is nil")
+
+// TakeFrom implements group.Group.TakeFrom.
+func (g *Group) TakeFrom(ctx context.Context, req Request, b *Batch) error {
+	if b == nil {
+		return errNilBatch
+	}
+	b.reset()
+	_, err := g.take(ctx, req, b)
+	return err
+}
+
+// take is TakeFrom for a batch without leases. It adds to Lost, Corrupt, DeadLetters and IsAtLimit.
+func (g *Group) take(ctx context.Context, req Request, b *Batch) (receiptWait, error) {
+	g = g.repeatable()
+	t := taking{g: g, q: g.queue(req.Topic, req.QueueID), req: req, b: b, lost: b.Lost, corrupt: b.Corrupt, dead: b.DeadLetters}
+	wasAtLimit := b.IsAtLimit
+	b.Corrupt = nil
+	err := req.validate()
+	for more := true; more && err == nil && len(b.Leases) == 0; {
+		more, err = t.step(ctx)
+		if excess := len(t.corrupt) - maxCorrupt; excess > 0 {
+			t.lost, t.corrupt = t.lost+int64(excess), t.corrupt[:maxCorrupt]
+		}
+	}
+	if err != nil || len(b.Leases) == 0 {
+		b.reset()
+		t.wait = nil
+	}
+	b.Lost, b.Corrupt, b.DeadLetters = t.lost, t.corrupt, t.dead
+	b.IsAtLimit = wasAtLimit || t.pending >= g.o.MaxPending
+	return t.wait, unlessPaused(err)
+}
+
+// unlessPaused drops the error of a journal that waits for the repair of a record. Workers then get no messages.
+func unlessPaused(err error) error {
+	if errors.Is(err, parts.ErrAwaited) {
+		return nil
+	}
+	return err
+}
+
+// maxCorrupt limits Batch.Corrupt. One call can skip a backlog of any length.
+const maxCorrupt = 1024
+
+// taking is the state of a call of take.
+type taking struct {
+	g       *Group
+	q       queue
+	req     Request
+	b       *Batch
+	wait    receiptWait
+	lost    int64
+	dead    int
+	pending int // unacknowledged messages of the queue
+	corrupt []*message.CorruptionError
+	// now is the time of the step in ms since 1970. It stands still once a dead letter is postponed, so that the call
+	// does not meet that message again.
+	now          int64
+	hasPostponed bool
+}
+
+// step plans a read, reads, and applies the result. It reports whether another step can find messages.
+func (t *taking) step(ctx context.Context) (more bool, err error) {
+	if !t.hasPostponed {
+		t.now = t.g.store.Now().UnixMilli()
+	}
+	g, b, now := t.g, t.b, t.now
+	var p plan
+	var planned version
+	err = g.journal.Peek(ctx, g.class, func(st *journal.State) (err error) {
+		p, err = g.plan(ctx, st, &t.req, now)
+		planned = versionOf(st)
+		t.pending = st.Table(t.q.leases).Len()
+		return err
+	})
+	if err != nil || p.action <= idle {
+		return false, err
+	}
+	if p.action == locate {
+		return t.locate(ctx, p)
+	}
+	get := getmessage.Request{
+		Group: g.name, Topic: t.req.Topic, QueueID: t.req.QueueID, Offset: p.offset, MaxMessages: p.count, Verify: true,
+	}
+	scans := p.action == leaseNew || p.action == rewind
+	if scans {
+		get.Filter = t.req.Filter
+	}
+	generation.SetOwnRead(&get)
+	generation.SetOfWorkQueue(&get)
+	generation.Forget(&b.Batch) // the journal has the position, which other workers move
+	if err := g.store.Get(ctx, &get, &b.Batch); err != nil || b.Status == getmessage.OffsetFoundNull {
+		return false, err
+	}
+	offsets, deleted := make([]int64, len(b.Records())), false
+	var dead message.View
+	err = getmessage.Guard(func() {
+		for i := range offsets {
+			v := &b.Records()[i]
+			offsets[i], deleted = v.QueueOffset(), deleted || v.PhysicalOffset() < p.generation
+			if p.action == deadLetter {
+				dead = v.Clone()
+			}
+		}
+	})
+	if err != nil || deleted || scans && b.NextOffset <= p.offset {
+		return false, err
+	}
+	if g.admit != nil && p.action != deadLetter && len(offsets) > 0 {
+		if err := g.admit(len(offsets), b.Bytes); err != nil {
+			return false, err
+		}
+	}
+	t.wait, err = g.journal.Share(ctx, g.class, func(st *journal.State) error {
+		// The plan for a new group also depends on retention.
+		if versionOf(st) != planned || st.Table(t.q.cursor).Len() == 0 {
+			if again, err := g.plan(ctx, st, &t.req, now); err != nil || again != p {
+				return err
+			}
+		}
+		switch {
+		case p.action == leaseNew:
+			return t.leaseNew(ctx, st, offsets)
+		case p.action == rewind:
+			return t.rewind(ctx, st, p.offset, offsets)
+		case len(offsets) == 0 || offsets[0] != p.offset: // deleted or corrupt since its last lease
+			if len(b.Corrupt) > 0 {
+				t.corrupt = append(t.corrupt, b.Corrupt[0])
+			} else {
+				t.lost++
+			}
+			return st.Write(ctx, g.class, nil, remove(t.q.leases, p.offset))
+		case p.action == deadLetter:
+			return t.deadLetter(ctx, st, &dead, p.offset)
+		case offsets[len(offsets)-1] != p.offset+int64(len(offsets)-1): // the read has skipped a corrupt message
+			t.req.Max = 1
+			return nil
+		}
+		return t.lease(ctx, t.g.class.WithOrigin(work.Repeatable), st, offsets)
+	})
+	return true, err
+}
+
+// version tells whether a state has changed.
+type version struct {
+	state  *journal.State
+	number int64
+}
+
+func versionOf(st *journal.State) version { return version{st, st.Version()} }
+
+// locate gives a new group its position among the messages that only a slave has. If that slave does not answer in
+// time, the call takes nothing from the queue.
+func (t *taking) locate(ctx context.Context, p plan) (more bool, err error) {
+	g := t.g
+	inTime, cancel := context.WithTimeout(ctx, remote.Patience)
+	defer cancel()
+	brief := parts.Of(g.store).History.Brief()
+	first, err := brief.First(inTime, t.req.Topic, t.req.QueueID, 0, history.Fetchable, history.Wait)
+	if errors.Is(err, sources.ErrAbsent) {
+		return false, ctx.Err()
+	} else if err != nil {
+		return false, err
+	}
+	return true, g.journal.Do(ctx, g.class, func(st *journal.State) error {
+		if again, err := g.plan(ctx, st, &t.req, t.now); err != nil || again != p {
+			return err
+		}
+		return st.Write(ctx, g.class, nil, t.q.moveTo(max(first, t.req.Start)))
+	})
+}
+
+// minPostponement keeps short leases from making a waiting call try a dead letter without a pause.
+const minPostponement = time.Second
+
+// deadLetter moves a message to the dead-letter topic. Without disk space it postpones that by Options.AckWait, so that
+// the next call continues with other messages. Without slaves it postpones that by the duration of a lease, and this
+// call continues.
+func (t *taking) deadLetter(ctx context.Context, st *journal.State, v *message.View, offset int64) error {
+	g := t.g
+	err := g.As(g.class.WithOrigin(work.Accepted)).deadLetter(ctx, st, t.q, v, offset)
+	if err == nil {
+		t.dead++
+	}
+	row, _ := st.Table(t.q.leases).Get(offset)
+	switch {
+	case errors.Is(err, parts.ErrTooFew) && g.class.ReplicasOptional:
+		pause := max(min(cmp.Or(t.req.AckWait, g.o.AckWait), g.o.AckWait), minPostponement)
+		row.Due, t.hasPostponed, err = t.now+pause.Milliseconds(), true, nil
+	case errors.Is(err, warmlog.ErrNoSpace):
+		row.Due = g.store.Now().Add(g.o.AckWait).UnixMilli()
+	default:
+		return err
+	}
+	postponement := journal.Change{Key: t.q.leases, Row: row}
+	return cmp.Or(st.Write(ctx, g.class.WithOrigin(work.Repeatable), nil, postponement), err)
+}
+
+// leaseNew leases the messages of the batch, unless one of them is completed. Then the next step reads around that one.
+func (t *taking) leaseNew(ctx context.Context, st *journal.State, offsets []int64) error {
+	next, completed := t.b.NextOffset, st.Table(t.q.completed)
+	for i, offset := range offsets {
+		if _, done := completed.Get(offset); done && i > 0 {
+			t.req.Max = i
+			return nil
+		} else if done {
+			next, offsets = offset, nil
+			break
+		}
+	}
+	t.lost, t.corrupt = t.lost+t.b.Lost, append(t.corrupt, t.b.Corrupt...)
+	return t.lease(ctx, t.g.class, st, offsets, t.q.moveTo(next))
+}
+
+// rewind leases the messages of a batch that was read from an offset, and ends the leases of those that the read has
+// skipped.
+func (t *taking) rewind(ctx context.Context, st *journal.State, from int64, offsets []int64) error {
+	var skipped []journal.Change
+	for r := range st.Table(t.q.leases).All() {
+		if _, read := slices.BinarySearch(offsets, r.ID); !read && r.ID >= from && r.ID < t.b.NextOffset {
+			skipped = append(skipped, remove(t.q.leases, r.ID))
+		}
+	}
+	if err := st.Write(ctx, t.g.class, nil, skipped...); err != nil {
+		return err
+	}
+	if t.req.Continue > 0 { // for the next step, if the filter has rejected all
+		t.req.Continue = t.b.NextOffset
+	}
+	cursor, _ := st.Table(t.q.cursor).First()
+	t.lost, t.corrupt = t.lost+t.b.Lost, append(t.corrupt, t.b.Corrupt...)
+	if t.b.NextOffset <= cursor.Value {
+		return t.lease(ctx, t.g.class.WithOrigin(work.Repeatable), st, offsets)
+	}
+	return t.lease(ctx, t.g.class, st, offsets, t.q.moveTo(t.b.NextOffset))
+}
+
+// lease writes leases and other changes in one record.
+func (t *taking) lease(
+	ctx context.Context, class work.Class, st *journal.State, offsets []int64, then ...journal.Change,
+) error {
+	token, err := t.g.tokenFor(ctx, st, t.q, t.req.Holder)
+	if err != nil {
+		return err
+	}
+	b, table := t.b, st.Table(t.q.leases)
+	l := Lease{Topic: t.req.Topic, QueueID: t.req.QueueID, Token: cmp.Or(t.req.Token, token), Holder: t.req.Holder}
+	l.Until = t.g.store.Now().Add(cmp.Or(t.req.AckWait, t.g.o.AckWait))
+	b.Leases = make([]Lease, len(offsets))
+	changes := st.Scratch(len(offsets) + len(then))
+	cursor, _ := st.Table(t.q.cursor).First()
+	for i, offset := range offsets {
+		last, leased := table.Get(offset)
+		l.Offset, l.Attempt = offset, int(last.Value)+1
+		if t.req.repeats(last) {
+			l.Attempt--
+		} else if !leased && offset < cursor.Value { // acknowledged before a rewind
+			l.Attempt++
+		}
+		b.Leases[i] = l
+		row := journal.Row{ID: offset, Due: t.g.due(l), Value: int64(l.Attempt), Token: l.Token}
+		changes = append(changes, journal.Change{Key: t.q.leases, Row: row})
+	}
+	err = st.Write(ctx, class, nil, append(changes, then...)...)
+	t.pending = st.Table(t.q.leases).Len()
+	return err
+}
