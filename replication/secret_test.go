@@ -23,7 +23,7 @@ const (
 
 var wideSecret = "\xff\xfe" + strings.Join(strings.Split(plainSecret+"\r\n", ""), "\x00") + "\x00"
 
-// listenWithOneForm authenticates connections as release 0.2 does: the secret has exactly these bytes.
+// listenWithOneForm authenticates connections with a key that has exactly these bytes.
 func listenWithOneForm(t *testing.T, form string) (address string) {
 	listener := testport.Listen(t)
 	answer := func(l *link) error {
@@ -83,8 +83,8 @@ func greetWithOneForm(t *testing.T, n *Node, form string) error {
 
 func TestSecretMatchesWithAndWithoutAMark(t *testing.T) {
 	for own, matches := range map[string][]string{
-		plainSecret: {plainSecret, markedSecret}, markedSecret: {plainSecret, markedSecret},
-		wideSecret: {plainSecret, markedSecret, wideSecret}, "\ufeff": {"\ufeff"}, "": {""},
+		plainSecret: {plainSecret}, markedSecret: {plainSecret}, wideSecret: {plainSecret},
+		"\ufeff": {"\ufeff"}, "": {""},
 	} {
 		n := startNode(t, openEmpty(t), Options{Security: Security{Secret: []byte(own)}})
 		for _, other := range []string{plainSecret, markedSecret, wideSecret, "\ufeff", "", "\ufeffanother secret"} {
@@ -100,7 +100,7 @@ func TestSecretMatchesWithAndWithoutAMark(t *testing.T) {
 				return err
 			})
 			if !errors.Is(err, want) {
-				t.Errorf("%q connects to the earlier release with %q: %v, want %v", own, other, err, want)
+				t.Errorf("%q connects to the key %q: %v, want %v", own, other, err, want)
 			}
 		}
 	}

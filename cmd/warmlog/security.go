@@ -73,7 +73,7 @@ func (f *securityFlags) load() (replication.Security, error) {
 	return s, err
 }
 
-// readSecret returns the secret in a file, with its byte order mark, which nodes of release 0.2 need.
+// readSecret returns the secret in a file. It may be binary, so only package replication decodes it.
 func readSecret(path string) ([]byte, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {

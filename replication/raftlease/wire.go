@@ -192,7 +192,7 @@ var errSecret = errors.New("the shared secrets of the two ends differ, or only o
 
 // proofs returns both halves of the MAC for each secret. The prefix makes them worthless at the port of replication.
 func (o *Options) proofs(conn net.Conn, connecting, listening string) (firsts, seconds [][]byte, _ error) {
-	for _, form := range secret.Forms(o.Secret, o.OtherSecrets) {
+	for _, form := range secret.Keys(o.Secret, o.OtherSecrets) {
 		first, second, err := secret.MAC(conn, form, []byte("voters "+connecting), []byte(" "+listening))
 		if err != nil {
 			return nil, nil, err

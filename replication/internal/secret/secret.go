@@ -1,5 +1,5 @@
-// Package secret has the parts of authentication that all connections between nodes share: the forms of the shared
-// secret, the MAC by which both ends prove that they have it, and the client's side of TLS.
+// Package secret has the parts of authentication that all connections between nodes share: the keys of the shared
+// secrets, the MAC by which both ends prove that they have it, and the client's side of TLS.
 //
 // A secret is used only while a connection is set up. Nothing that is stored or sent later depends on it.
 package secret
@@ -11,7 +11,6 @@ import (
 	"crypto/sha512"
 	"crypto/tls"
 	"net"
-	"slices"
 
 	"github.com/warmlog/warmlog/internal/base/textfile"
 )
@@ -19,53 +18,38 @@ import (
 // HalfSize is the size in bytes of each half of a MAC.
 const HalfSize = sha512.Size / 2
 
-// Forms returns the keys that a node accepts, in the order in which it offers them: the forms of secret, and then
-// those of others. There is at least one. An empty secret is the key of nodes without a secret. Blank entries of
-// others are left out, so that they cannot admit such nodes.
-func Forms(secret []byte, others [][]byte) [][]byte {
-	all := formsOf(secret)
+// Keys returns the keys that a node accepts, in the order in which it offers them: that of secret, and then those of
+// others. An empty secret is the key of nodes without a secret. Blank entries of others are left out, so that they
+// cannot admit such nodes.
+func Keys(secret []byte, others [][]byte) [][]byte {
+	keys := [][]byte{keyOf(secret)}
 	for _, other := range others {
-		if IsBlank(other) {
-			continue
-		}
-		for _, form := range formsOf(other) {
-			if !has(all, form) {
-				all = append(all, form)
-			}
+		if !IsBlank(other) {
+			keys = append(keys, keyOf(other))
 		}
 	}
-	return all
+	return keys
 }
 
 // IsBlank reports whether a secret has nothing but a byte order mark, white space and zeros. HMAC pads its key with
 // zeros, so a key of zeros is the same as none.
 func IsBlank(secret []byte) bool {
-	return len(bytes.Trim(withoutMark(secret), "\x00 \t\r\n")) == 0
+	if text, err := textfile.Decode(secret); err == nil {
+		secret = text
+	}
+	return len(bytes.Trim(bytes.TrimSpace(secret), "\x00 \t\r\n")) == 0
 }
 
-// formsOf returns the forms of one secret. An editor can put a byte order mark before a secret. A node of release 0.2
-// has only the form that its file has.
-func formsOf(secret []byte) [][]byte {
-	plain := withoutMark(secret)
-	if len(plain) == 0 { // a mark alone must not match a node without a secret
-		return [][]byte{secret}
+// keyOf returns the key of a secret. An editor can put a byte order mark before a secret, which makes it a text: its
+// key is that text without the white space around it. Every other secret is its own key. That includes random bytes
+// that begin like a mark, if the decoder would replace some of them and so weaken the key.
+func keyOf(secret []byte) []byte {
+	text, err := textfile.Decode(secret)
+	isText := err == nil && !bytes.Equal(text, secret) && !bytes.Contains(text, []byte("\ufffd"))
+	if !isText || IsBlank(secret) { // a mark alone must not match a node without a secret
+		return secret
 	}
-	forms := [][]byte{plain, slices.Concat([]byte(textfile.Mark), plain)}
-	if !has(forms, secret) {
-		forms = slices.Insert(forms, 1, secret)
-	}
-	return forms
-}
-
-func withoutMark(secret []byte) []byte {
-	if text, err := textfile.Decode(secret); err == nil && !bytes.Equal(text, secret) {
-		return bytes.TrimSpace(text)
-	}
-	return secret
-}
-
-func has(forms [][]byte, form []byte) bool {
-	return slices.ContainsFunc(forms, func(f []byte) bool { return bytes.Equal(f, form) })
+	return bytes.TrimSpace(text)
 }
 
 // MAC returns the two halves of the MAC over the nonces of the connecting and the listening node. With TLS it covers a
