@@ -35,7 +35,9 @@ func appendAddresses(list []string, text string) ([]string, error) {
 
 func isAddress(text string) bool {
 	host, service, err := net.SplitHostPort(text)
-	if err != nil || strings.ContainsFunc(host, func(r rune) bool { return r == '/' || !unicode.IsPrint(r) }) {
+	// To pflag, -namesrv=a:1 is the flag -n with the value amesrv=a:1.
+	isForeign := func(r rune) bool { return r == '/' || r == '=' || !unicode.IsPrint(r) }
+	if err != nil || strings.ContainsFunc(host, isForeign) {
 		return false
 	}
 	port, err := net.LookupPort("tcp", service)

@@ -17,6 +17,8 @@ var sizeWithUnit = regexp.MustCompile(`^(\d+(?:\.\d+)?|\.\d+)\s*(?:([` + sizePre
 // ParseSize returns the bytes of a size. A size is an integer in Go's syntax, or a decimal number with a unit in any
 // case: 4g, 1GiB, 512 MB, 1.5G. All units are powers of 1024, as in the options of a JVM: 1k, 1KB and 1KiB are 1024
 // bytes. A fraction of a byte is dropped.
+//
+// docker/go-units does not fit: it computes with floats, so it rounds large sizes and overflows without an error.
 func ParseSize(text string) (int64, error) {
 	text = strings.TrimSpace(text)
 	n, err := strconv.ParseInt(text, 0, 64)

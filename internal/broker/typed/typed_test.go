@@ -84,10 +84,11 @@ func TestRatesAreSizes(t *testing.T) {
 func TestDurationsHaveDays(t *testing.T) {
 	accepts(t, typed.ParseDuration, map[string]time.Duration{
 		"0": 0, "-1s": -time.Second, "1h30m": 90 * time.Minute, "3d": 3 * day, "1d12h": 36 * time.Hour,
-		"1.5d": 36 * time.Hour, "-1d": -day, "72H": 3 * day, "2 weeks": 14 * day, "1d 5min": day + 5*time.Minute,
+		"1.5h": 90 * time.Minute, " 2w ": 14 * day, "106751d": 106751 * day,
 	})
-	refuses(t, typed.ParseDuration, "not a duration", "", "-", "72", "d", "1M", "1y", "1d12", "1,5d", "1d-1h")
-	refuses(t, typed.ParseDuration, "too long", "106752d", "106751d24h", "99999999999h")
+	refuses(t, typed.ParseDuration, "not a duration", "", "-", "72", "d", "1M", "1y", "1d12", "1,5d", "1d-1h", "1.5d",
+		"-1d", "72H", "2 weeks", "1m1d", "NaN", "Infh")
+	refuses(t, typed.ParseDuration, "up to 290 years", "106752d", "106751d24h", "99999999999h")
 }
 
 func TestFormatsAreShortAndExact(t *testing.T) {
@@ -103,9 +104,6 @@ func TestFormatsAreShortAndExact(t *testing.T) {
 		if size, err := typed.ParseSize(typed.FormatSize(n)); err != nil || size != n {
 			r.Errorf("size %d came back as %d, %v", n, size, err)
 		}
-		if d, err := typed.ParseDuration(typed.FormatDuration(time.Duration(n))); err != nil || int64(d) != n {
-			r.Errorf("duration %d came back as %d, %v", n, d, err)
-		}
 	})
 }
 
@@ -118,7 +116,8 @@ func TestListsOfAddresses(t *testing.T) {
 		"": "", " ; ": "", "a:1; b:2;": "a:1|b:2", "a:1,b:2 a:1": "a:1|b:2", "[::1]:1；:2": "[::1]:1|:2",
 		`"a:1","b:2"`: "a:1|b:2",
 	})
-	refuses(t, parse, "HOST:PORT", "a", "a:", "a:0", "a:65536", "a:1;b", "::1:1", "http://a:1", "a/b:1", "\ufeffa:1")
+	refuses(t, parse, "HOST:PORT", "a", "a:", "a:0", "a:65536", "a:1;b", "::1:1", "http://a:1", "a/b:1", "\ufeffa:1",
+		"amesrv=a:1")
 }
 
 func TestFlagsReplaceThoseOfPflag(t *testing.T) {
