@@ -43,7 +43,7 @@ Without --cluster, a new arbiter also joins the voters of a program that sets no
 the program runs no voter itself, give its arbiters --cluster default.`,
 		Example: `  warmlog arbiter --dir /data/arbiter --lease raft://a:10913,b:10913,c:10913 --voter :10913
   warmlog arbiter --dir /data/arbiter --lease raft://a:10913,b:10913,c:10913 --voter :10913 --cluster Shop/shop-a`,
-		Args: cobra.NoArgs,
+		Args: optionalDir,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if f.dir == "" || f.lease.voter == "" {
 				return misuse{errors.New("--dir and --voter must not be empty")}

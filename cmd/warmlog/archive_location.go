@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -121,11 +122,11 @@ func takeParameters(parameters url.Values, o *warmlog.Archive) error {
 
 // parseSwitch parses the value of a parameter that is true or false. A parameter without a value is true.
 func parseSwitch(name, value string) (bool, error) {
-	meaning := booleans[strings.ToLower(value)]
-	if value != "" && meaning == "" {
+	on, err := strconv.ParseBool(cmp.Or(value, "true"))
+	if err != nil {
 		return false, fmt.Errorf("%s must be true or false", name)
 	}
-	return meaning != "false", nil
+	return on, nil
 }
 
 func bucketAt(place string, parameters url.Values) (archive.Bucket, error) {

@@ -9,11 +9,11 @@ import (
 func TestVirtualHostIsSpelledLikeOtherSwitches(t *testing.T) {
 	const place = "s3://logs/a?endpoint=https://s3.test&region=r"
 	for parameters, want := range map[string]string{
-		"":                           "",
-		"&virtual-host=off":          "",
-		"&virtual-host":              "&virtual-host=true",
-		"&virtual-host=true":         "&virtual-host=true",
-		"&virtual-host=Yes&grace=1d": "&virtual-host=true",
+		"":                            "",
+		"&virtual-host=false":         "",
+		"&virtual-host":               "&virtual-host=true",
+		"&virtual-host=true":          "&virtual-host=true",
+		"&virtual-host=True&grace=1d": "&virtual-host=true",
 	} {
 		if got, err := parseLocation(place + parameters); err != nil || fmt.Sprint(got.Bucket) != place+want {
 			t.Errorf("%q: %v, %v", parameters, got.Bucket, err)

@@ -32,11 +32,11 @@ func archivedStore(t *testing.T, r warmlog.Retention) (dir, bucket string) {
 
 func TestArchiveFlag(t *testing.T) {
 	for text, want := range map[string]warmlog.Archive{
-		"":                         {},
-		"abandon":                  {Abandon: true},
-		"./abandon":                {Bucket: archive.Dir("./abandon")},
-		"/a%b?delete-unarchived":   {Bucket: archive.Dir("/a%b"), DeleteUnarchived: true},
-		"/a?delete-unarchived=off": {Bucket: archive.Dir("/a")},
+		"":                           {},
+		"abandon":                    {Abandon: true},
+		"./abandon":                  {Bucket: archive.Dir("./abandon")},
+		"/a%b?delete-unarchived":     {Bucket: archive.Dir("/a%b"), DeleteUnarchived: true},
+		"/a?delete-unarchived=false": {Bucket: archive.Dir("/a")},
 		"/a?max-age=90d&max-delay=1m&grace=1h": {
 			Bucket: archive.Dir("/a"), MaxAge: 90 * 24 * time.Hour, MaxDelay: time.Minute, Grace: time.Hour,
 		},

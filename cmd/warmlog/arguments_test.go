@@ -9,127 +9,110 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
-// meaning returns the command, flags and arguments that cobra finds in a line.
-func meaning(t *testing.T, line string) string {
+// parsed returns the command, flags and remaining arguments that cobra finds in a line.
+func parsed(t *testing.T, line string) string {
 	t.Helper()
-	root := new(app).command()
-	_, args, err := normalize(root, strings.Fields(line))
-	if err != nil {
-		return err.Error()
-	}
-	cmd, args, err := root.Find(args)
+	cmd, args, err := new(app).command().Find(joinDrain(strings.Fields(line)))
 	storetest.Must(t, err)
 	storetest.Must(t, cmd.ParseFlags(args))
 	storetest.Must(t, cmd.ValidateArgs(cmd.Flags().Args()))
 	words := []string{cmd.Name()}
 	cmd.Flags().Visit(func(f *pflag.Flag) { words = append(words, f.Name+"="+f.Value.String()) })
-	return strings.Join(append(words, cmd.Flags().Args()...), " ")
+	return strings.Join(words, " ")
 }
 
-func TestCommandLinesAreReadAsPeopleMeanThem(t *testing.T) {
+func TestArgumentsSetTheDirectoryAndTheDrain(t *testing.T) {
 	for line, want := range map[string]string{
-		"serve --drain 10s":                    "serve drain=10s",
-		"serve --drain 10s /data":              "serve dir=/data drain=10s",
-		"serve --drain /data":                  "serve dir=/data drain=35s",
-		"serve --drain -1s":                    "serve drain=-1s",
-		"serve .":                              "serve dir=.",
-		"serve --index false --flushed yes":    "serve flushed=true index=false",
-		"serve --index=off":                    "serve index=false",
-		"serve -dir d -cluster c -config=f":    "serve cluster=c config=f dir=d",
-		"nameservice ./names":                  "nameservice dir=./names",
-		"master /data --ha :1":                 "master dir=/data ha=:1",
-		"replicate --from h:1 /data":           "replicate dir=/data from=h:1",
-		"cat --dir d --text true":              "cat text=true d",
-		"cat --text False d":                   "cat text=false d",
-		"backup copy --dir=d":                  "backup d copy",
-		"--json true inspect d":                "inspect json=true d",
-		"--text cat d":                         "cat text=true d",
-		"-version":                             "warmlog version=true",
-		"cat --text true":                      "cat text=true true",
-		"diff --text 0 1":                      "diff text=true 0 1",
-		"cat --topic --text d":                 "cat topic=--text d",
-		"cat --topic= -- --text":               "cat topic= --text",
-		"cat --topic on cat":                   "cat topic=on cat",
-		"--topic t cat d":                      "cat topic=t d",
-		"serve -cbroker.conf --drain --init":   "serve config=broker.conf drain=35s init=true",
-		"serve -c=a=b":                         "serve config=a=b",
-		"demo --json failover --phase 1s":      "failover json=true phase=1s",
-		"append d --tags=a=b --keys -1 --json": "append json=true keys=-1 tags=a=b d",
+		"serve --drain 10s":                  "serve drain=10s",
+		"serve --drain 10s /data":            "serve dir=/data drain=10s",
+		"serve /data --drain 0":              "serve dir=/data drain=0s",
+		"serve --drain /data":                "serve dir=/data drain=35s",
+		"serve .":                            "serve dir=.",
+		"serve -cbroker.conf --drain --init": "serve config=broker.conf drain=35s init=true",
+		"nameservice ./names":                "nameservice dir=./names",
+		"arbiter /data":                      "arbiter dir=/data",
+		"master /data --ha :1":               "master dir=/data ha=:1",
+		"replicate --from h:1 /data":         "replicate dir=/data from=h:1",
+		"--topic t cat d":                    "cat topic=t",
+		"demo --json failover --phase 1s":    "failover json=true phase=1s",
 	} {
-		if got := meaning(t, line); got != want {
+		if got := parsed(t, line); got != want {
 			t.Errorf("warmlog %s means %q, want %q", line, got, want)
 		}
 	}
 }
 
-func TestMisuseNamesTheRightSpelling(t *testing.T) {
+func TestDirFlagTakesThePlaceOfTheArgument(t *testing.T) {
+	t.Parallel()
+	dir, _ := appendToNew(t, "one\n", "--topic", "t")
+	for _, line := range []string{
+		"cat", "verify", "lags", "find --topic t --time 0", "get --topic t --offset 0", "repair --dry-run",
+		"trim --topic t --below 0 --dry-run",
+	} {
+		out, errOut, code := tool(t, append(strings.Fields(line), "--dir", dir)...)
+		if want, _, _ := tool(t, append(strings.Fields(line), dir)...); code != exitGood || out != want {
+			t.Errorf("%s: exit %d, %s%s; want %s", line, code, out, errOut, want)
+		}
+	}
+	backup := t.TempDir()
+	good(t, "backup", backup, "--dir="+dir)
+	wantText(t, good(t, "cat", backup), good(t, "cat", dir))
+}
+
+func TestMisuseFailsAndNamesItsCause(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for line, want := range map[string]string{
-		"sevre":                          "did you mean 'warmlog serve'?",
-		"tail d":                         "did you mean 'warmlog cat'?",
-		"failover":                       "did you mean 'warmlog demo failover'?",
-		"demo failovr":                   "did you mean 'warmlog demo failover'?",
-		"./store":                        "'warmlog inspect ./store'",
-		"-v":                             "did you mean --version?",
-		"demo ./d":                       "write --dir ./d",
-		"serve status":                   "write --dir status",
-		"serve help":                     "did you mean --help?",
-		"serve conf/broker.conf":         "write --config conf/broker.conf",
-		"serve :10911":                   "write --listen :10911",
-		"serve ./a --dir ./b":            `unexpected argument "./a"`,
-		"serve --drain 10":               `"--drain"`,
-		"serve --flushed ture":           "did you mean true or false?",
-		"serve --retention 3 d":          "did you mean --retention 3d?",
-		"serve --port 1":                 "did you mean --listen?",
-		"serve --brokerName=b":           "did you mean --broker-name?",
-		"serve --no-index":               "did you mean --index=false?",
-		"serve -conf f":                  "did you mean --config?",
-		"serve --dir":                    "--dir needs a value",
-		"replicate h:1 ./d":              "write --from h:1",
-		"cluster etcd://h:1":             "write --lease etcd://h:1",
-		"cat":                            "missing DIR\nusage: warmlog cat DIR",
-		"backup d":                       "missing COPY",
-		"cat d orders":                   "write --topic orders",
-		"cat d --topci t":                "did you mean --topic?",
-		"cat d -q 1":                     "did you mean --queue?",
-		"cat d --key k":                  "it belongs to 'warmlog find'",
-		"cat --store d":                  "usage: warmlog cat DIR",
-		"append d --topic t hello":       "standard input",
-		"find d --topic t --time 2h ago": "--time, put the whole value in quotes",
-		"version 2":                      `unexpected argument "2"`,
-		"cat d --\x1b[2J":                `\x1b`,
+		"sevre":                            "did you mean serve?",
+		"stauts --broker h:1":              `unknown command "stauts" for "warmlog"; did you mean status?`,
+		"--broker h:1 stauts":              "write the command before its flags",
+		"-- status":                        `unknown command "status"`,
+		"./store":                          `unknown command "./store"`,
+		"demo failovr":                     "did you mean failover?",
+		"archive dorp a b":                 "did you mean drop?",
+		"topics craete t --queues 8":       `unknown command "craete" for "warmlog topics"; did you mean create?`,
+		"help sevre":                       "did you mean serve?",
+		"help topics craete":               "did you mean create?",
+		"completion bsh":                   `unknown command "bsh"`,
+		"serve status":                     "give it as --dir",
+		"serve conf/broker.conf":           `unexpected argument "conf/broker.conf"`,
+		"serve ./a --dir ./b":              `unexpected arguments ["./a"]`,
+		"serve ./a 10s":                    `unexpected arguments ["./a" "10s"]`,
+		"serve --drain 10":                 `unexpected argument "10"`,
+		"serve --drain --retention 1d 12h": `unexpected argument "12h"`,
+		"serve --flushed false":            `unexpected argument "false"`,
+		"serve --index=off":                `"off" for "--index"`,
+		"serve --port 1":                   "unknown flag: --port",
+		"serve -dir d":                     "a long name has two dashes",
+		"serve -namesrv=h:1":               "HOST:PORT",
+		"serve --dir":                      "needs an argument: --dir",
+		"cat":                              "received 0\nusage: warmlog cat DIR",
+		"cat d --dir d":                    "received 2\nusage: warmlog cat DIR",
+		"backup d":                         "usage: warmlog backup DIR COPY",
+		"append d --topic t hello":         "usage: warmlog append DIR",
+		"cat d --max x --topci t":          `invalid argument "x" for "--max"`,
+		"version 2":                        `"2"`,
+		"cat d --\x1b[2J":                  `\x1b`,
+		"cat d -\x1b[2J":                   `\x1b`,
+		"cat d ---\x1b[2J":                 `\x1b`,
+		"\x1b[2J":                          `\x1b`,
+		"serve -c \x1b[2J":                 `\x1b`,
+		"status --password=hush":           "unknown flag: --password",
+		"status -password=hush":            "unknown shorthand flag: -p",
+		"status -phush":                    "unknown shorthand flag: -p",
+		"status ---password=hush":          "bad flag syntax: ---password",
+		"users create shop hush":           "usage: warmlog users create USER",
+		"s3://key:hush@logs":               "must not be a URL",
+		"help s3://key:hush@logs":          "must not be a URL",
+		"cluster etcd://key:hush@h:1":      "usage: warmlog cluster --lease",
 	} {
 		out, errOut, code := tool(t, strings.Fields(line)...)
-		if code != exitMisuse || out != "" || !strings.Contains(errOut, want) {
-			t.Errorf("warmlog %s: exit %d, want %q in: %s%s", line, code, want, out, errOut)
+		isEchoed := strings.Contains(errOut, "hush") || strings.Contains(errOut, "\x1b")
+		if code != exitMisuse || out != "" || !strings.Contains(errOut, want) || isEchoed {
+			t.Errorf("warmlog %q: exit %d, want %q in: %q, %q", line, code, want, out, errOut)
 		}
 	}
 	if created, err := os.ReadDir("."); err != nil || len(created) > 0 {
 		t.Errorf("misuse has created %v: %v", created, err)
-	}
-}
-
-func TestFirstMistakeOfALineIsReported(t *testing.T) {
-	for line, want := range map[string]string{
-		"stauts --broker h:1":               `unknown command "stauts"; did you mean 'warmlog status'?`,
-		"giveup n --broker=h:1 --force":     `unknown command "giveup"; did you mean 'warmlog give-up'`,
-		"--broker h:1 stauts":               `unknown command "stauts"`,
-		"--json --text --topic=t ct d":      `unknown command "ct"`,
-		"--borker h:1 stauts":               "unknown flag --borker\n",
-		"--broker h:1":                      "'warmlog send', 'warmlog topics' and 21 more\n",
-		"topics craete t --queues 8":        `unknown command "craete"; did you mean 'warmlog topics create'?`,
-		"cat d orders --mxa 1":              `unexpected argument "orders"`,
-		"cat d --mxa 1 orders":              "unknown flag --mxa",
-		"cat d --max x --topci t":           `invalid argument "x" for "--max"`,
-		"cat --max x --text=yes d orders":   `invalid argument "x" for "--max"`,
-		"cat --text=yes d orders --max x":   `unexpected argument "orders"`,
-		"cat --max x":                       `invalid argument "x" for "--max"`,
-		"serve --drain=10 --retention 3 d":  `"--drain"`,
-		"serve --drain=10s --retention 3 d": "did you mean --retention 3d?",
-	} {
-		if _, errOut, code := tool(t, strings.Fields(line)...); code != exitMisuse || !strings.Contains(errOut, want) {
-			t.Errorf("warmlog %s: exit %d, want %q in: %s", line, code, want, errOut)
-		}
 	}
 }
 
@@ -150,7 +133,7 @@ func TestHelpListsEachCommandUnderATask(t *testing.T) {
 }
 
 func TestHelpIgnoresSurplusWords(t *testing.T) {
-	for _, line := range []string{"serve more --help", "serve -help", "-h serve", "help serve"} {
+	for _, line := range []string{"serve more --help", "serve -h", "-h serve", "--help serve", "help serve"} {
 		if out := good(t, strings.Fields(line)...); !strings.Contains(out, "serve runs a broker") {
 			t.Errorf("warmlog %s: %s", line, out)
 		}
@@ -160,7 +143,7 @@ func TestHelpIgnoresSurplusWords(t *testing.T) {
 func TestServeAcceptsDirectoryAndSeparateValues(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	p := start(t, "serve", dir, "--drain", "10ms", "--json", "true", "-segment-size", "64k", "--disk-limits", "0",
+	p := start(t, "serve", dir, "--drain", "10ms", "--json", "--segment-size", "64k", "--disk-limits", "0",
 		"--listen", "127.0.0.1:0", "--ha", "127.0.0.1:0", "--name-service", "127.0.0.1:0")
 	if s := lines[servingJSON](t, p.line())[0]; s.Address == "" {
 		t.Errorf("%+v", s)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -19,6 +20,17 @@ func (f *drainFlag) register(cmd *cobra.Command) {
 	cmd.Flags().Var(typed.Duration(&f.period, 0), "drain",
 		"after a signal, hand over and forward sends until this broker has not been the master for so long")
 	cmd.Flags().Lookup("drain").NoOptDefVal = broker.DefaultDrain.String()
+}
+
+// joinDrain turns "--drain 10s" in a command line into "--drain=10s". The value of the flag is optional, so pflag takes
+// it only after an equals sign.
+func joinDrain(args []string) []string {
+	if i := slices.Index(args, "--drain"); i >= 0 && i+1 < len(args) {
+		if _, err := typed.ParseDuration(args[i+1]); err == nil {
+			return slices.Concat(args[:i], []string{"--drain=" + args[i+1]}, args[i+2:])
+		}
+	}
+	return args
 }
 
 func (f *drainFlag) check() error {

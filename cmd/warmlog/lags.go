@@ -47,7 +47,7 @@ message on.`,
 		Example: `  warmlog lags --broker 127.0.0.1:10911
   warmlog lags --broker 127.0.0.1:10911 --group billing --queues
   warmlog lags /data/store --topic orders --json`,
-		Args: cobra.MaximumNArgs(1), // normalize demands either DIR or --broker
+		Args: dirOrBroker,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			changed := cmd.Flags().Changed
 			if changed("group") && f.group == "" || changed("topic") && f.topic == "" {

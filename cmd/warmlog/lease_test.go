@@ -36,13 +36,13 @@ func TestFlagsThatDoNotFitTheLeaseAreRefused(t *testing.T) {
 		"cluster RAFT --lease-user-file login":   "are for etcd",
 		"cluster --lease=":                       "--lease must not be empty",
 		"voters":                                 `"lease" not set`,
-		"voters raft://127.0.0.1:1":              "write --lease raft://127.0.0.1:1",
+		"voters raft://127.0.0.1:1":              "must not be a URL",
 		"voters ETCD":                            "--lease must name voters",
-		"voters remve a:1 RAFT":                  "did you mean 'warmlog voters remove'",
-		"voters add RAFT":                        "missing ADDRESS",
+		"voters remve a:1 RAFT":                  "did you mean remove?",
+		"voters add RAFT":                        "usage: warmlog voters add ADDRESS",
 		"voters add a RAFT":                      "ADDRESS must be one address",
 		"voters RAFT add a:1,b:2":                "ADDRESS must be one address",
-		"voters remove RAFT":                     "missing ADDRESS|ID",
+		"voters remove RAFT":                     "usage: warmlog voters remove ADDRESS|ID",
 		"voters recover RAFT":                    "set --force",
 	} {
 		_, errOut, code := tool(t, strings.Fields(words.Replace(line))...)

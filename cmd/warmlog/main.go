@@ -72,11 +72,9 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 	root.SetIn(in)
 	root.SetOut(a.out)
 	root.SetErr(errOut)
-	cmd, args, err := normalize(root, args)
-	if err == nil {
-		root.SetArgs(args)
-		cmd, err = root.ExecuteContextC(ctx)
-	}
+	addCobraCommands(root)
+	root.SetArgs(joinDrain(args))
+	cmd, err := root.ExecuteContextC(ctx)
 	if !errors.Is(err, errAbandoned) {
 		if flushed := a.out.Flush(); err == nil {
 			err = flushed
@@ -88,7 +86,7 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 	case errors.Is(err, errReported):
 		return exitFailed
 	}
-	text := err.Error() // about the command line, with the usage on a further line
+	text := errorText(err) // about the command line, with the usage on a further line
 	if a.running != nil {
 		text = a.explain(err)
 	}
@@ -141,6 +139,9 @@ The directory of a store is an argument or --dir. A switch is turned off as in -
 	a.addCommands(root)
 	a.registerVersion(root)
 	a.noteStart(root)
+	checkArguments(root)
+	root.SetFlagErrorFunc(explainFlagError)
+	root.InitDefaultHelpFlag() // or cobra takes the command in "warmlog --help serve" for the value of the flag
 	showReadableDefaults(root)
 	return root
 }

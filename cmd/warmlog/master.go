@@ -45,7 +45,7 @@ With --replica a master copies the messages that it lacks from its slaves before
 others: after a power cut, or with a new disk. It waits for them if it may lack some.`,
 		Example: `  warmlog master --dir /data/store --ha :10912 --topic orders < lines.txt
   warmlog master --dir /data/store --ha :10912 --acks 1 --json`,
-		Args: cobra.NoArgs,
+		Args: optionalDir,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := f.check(cmd.Flags().Changed); err != nil {
 				return misuse{err}

@@ -61,7 +61,7 @@ With --admin-file only that user may register brokers and change routes: the nam
 does not get the other users from the brokers. All clients may read routes.`,
 		Example: `  warmlog nameservice
   warmlog nameservice --listen :9876 --dir /data/names --admin-file /etc/warmlog/admin --require-tls`,
-		Args: cobra.NoArgs,
+		Args: optionalDir,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := f.check(); err != nil {
 				return misuse{err}

@@ -106,6 +106,9 @@ func referenceSection(cmd *cobra.Command, owners map[flagHelp]*cobra.Command) st
 	var own pflag.FlagSet
 	named := map[string][]string{} // by the beginning of their line
 	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+		if f.Name == "help" || f.Usage == dirArgumentUsage { // the beginning of the page describes both
+			return
+		}
 		owner := owners[helpOf(f)]
 		if owner == cmd {
 			f.Hidden = false

@@ -38,7 +38,7 @@ A new store gets the segment size of the master. RocketMQ's protocol does not tr
 set --segment-size if the broker has another mappedFileSizeCommitLog than 1 GiB.`,
 		Example: `  warmlog replicate --from 10.0.0.1:10912 --dir /data/slave
   warmlog replicate --from 10.0.0.1:10912 --dir /data/slave --protocol rocketmq`,
-		Args: cobra.NoArgs,
+		Args: optionalDir,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := f.check(cmd.Flags().Changed); err != nil {
 				return misuse{err}

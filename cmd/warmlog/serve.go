@@ -67,7 +67,7 @@ and --disk-limits delete nothing. Give --retention at each start to delete messa
   warmlog serve --dir /data/slave --broker-id 1 --namesrv 127.0.0.1:9876 --listen :10921 --ha :10922
   warmlog serve /data/a --broker-id 1 --namesrv ns1:9876 --listen :10911 --ha :10912 \
       --lease raft://a:10913,b:10913,c:10913 --voter :10913 --init`,
-		Args: cobra.NoArgs,
+		Args: optionalDir,
 		// Before cobra checks which flags are required together.
 		PreRunE: func(cmd *cobra.Command, _ []string) error { return f.applyFile(cmd.Flags()) },
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -35,8 +35,8 @@ func TestTopicsAreCreatedChangedAndDeleted(t *testing.T) {
 	for line, text := range map[string]string{
 		"create x --queues 0": "--queues", "create x --retention 90m": "whole hours",
 		"create x --access rw": "--access", "create x --access=": "--access", "change orders": "is required",
-		"delete":       "missing TOPIC",
-		"delte orders": "did you mean 'warmlog topics delete'",
+		"delete":       "usage: warmlog topics delete TOPIC",
+		"delte orders": "did you mean delete?",
 	} {
 		wantRefused(t, exitMisuse, text, at(address, "topics "+line)...)
 	}

@@ -54,7 +54,7 @@ time such as '2h ago' then also select the messages that qualify by now.`,
 		Example: `  warmlog trim /data/store --topic orders --queue 3 --below 5000
   warmlog trim --broker 127.0.0.1:10911 --topic orders --all-queues --before '2h ago' --dry-run
   warmlog trim --broker 127.0.0.1:10911 --admin-file /etc/warmlog/admin --topic %DLQ%billing --queue 0 --all`,
-		Args: cobra.MaximumNArgs(1), // normalize demands either DIR or --broker
+		Args: dirOrBroker,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			request, err := f.request(cmd.Flags().Changed)
 			if err != nil {
