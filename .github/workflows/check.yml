@@ -1,4 +1,4 @@
-# The suites of ./check, as .ci/run chooses them, one in each job. See ./check --help.
+# The suites of .ci/run, one in each job and none skipped. See ./check --help.
 name: check
 
 on:
@@ -25,7 +25,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: [static, lint, tests, crashes, clusters, simulation, releases, interop, modules]
+        suite: [static, lint, tests, crashes, clusters, simulation, releases, interop, modules, peers]
     steps:
       - uses: actions/checkout@v5
         with:

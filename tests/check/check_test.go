@@ -89,7 +89,7 @@ func newSampleWithTests(t *testing.T) *sample {
 	for _, name := range []string{"plain", "tests/crash", "tests/cluster", "tests/upgrade", "tests/repo"} {
 		s.write(name+"/sample_test.go", strings.ReplaceAll(sampleTests, "PACKAGE", filepath.Base(name)))
 	}
-	for _, name := range []string{"offline", "tests/faults", "tests/compat", "tests/install"} {
+	for _, name := range []string{"offline", "tests/faults", "tests/install"} {
 		s.write(name+"/doc.go", "package sample\n")
 	}
 	return s
@@ -141,6 +141,7 @@ func TestArgumentsAreChecked(t *testing.T) {
 		"--only":                      "--only needs the name of a suite",
 		"--only ,":                    "--only needs the name of a suite",
 		"--strict --with tests,crash": "unknown suite: crash",
+		"--since":                     "--since needs a commit of this clone",
 		"--only *":                    "unknown suite: *",
 	} {
 		if out, _ := s.check(2, arguments); !strings.HasPrefix(out, "check: "+want+"\nusage: ") {
@@ -166,8 +167,8 @@ func TestOptionsChooseTests(t *testing.T) {
 			runs("repo", true, unmarked...)),
 		"--all": slices.Concat(
 			runs("plain", false, withLong...), runs("crash", false, withLong...), runs("cluster", false, withLong...),
-			runs("upgrade", false, unmarked...), runs("repo", false, withLong...)),
-		"--only compat,releases": runs("upgrade", false, withLong...),
+			runs("repo", false, withLong...)),
+		"--only releases": runs("upgrade", false, withLong...),
 		"--strict --only tests,crashes": slices.Concat(
 			runs("plain", true, "Plain"), runs("plain", false, "WithoutRace", "Long", "Strict"),
 			runs("crash", false, withLong...), runs("crash", false, "Strict"),
@@ -221,6 +222,35 @@ func TestWithoutArgumentsOnlyTheEngineIsTested(t *testing.T) {
 	}
 	if _, rest, _ := strings.Cut(out, "\n== left out\n"); !strings.Contains(rest, "./check --all") {
 		t.Errorf("the output does not name the command for the other tests:\n%s", out)
+	}
+}
+
+func TestSinceSkipsOnlyUnchangedSuites(t *testing.T) {
+	t.Parallel()
+	s := newSampleWithTests(t)
+	for _, name := range []string{"bench/peers", "bench/volume"} {
+		s.write(name+"/go.mod", "module peers\n\ngo 1.26\n")
+		s.write(name+"/doc.go", "package peers\n")
+	}
+	s.write(".golangci.yaml", "new-from-rev: none\n") // ends a suite at its linters, which would take minutes
+	const commit = "-c user.name=test -c user.email=test@example.com -c commit.gpgsign=false commit -m sample"
+	for _, arguments := range []string{"init", "add .", commit} {
+		git := exec.Command("git", strings.Fields(arguments)...)
+		git.Dir = s.dir
+		if out, err := git.CombinedOutput(); err != nil {
+			t.Fatalf("git %s: %v: %s", arguments, err, out)
+		}
+	}
+	const runs, skipped = "== vet in ./bench/volume", "needs ./check --only peers"
+	if out, _ := s.check(0, "--only peers --since HEAD"); strings.Contains(out, runs) || !strings.Contains(out, skipped) {
+		t.Errorf("an unchanged module is not listed as skipped:\n%s", out)
+	}
+	for _, change := range [][2]string{{"new.go", "package peers\n"}, {"doc.go", "package peers // changed\n"}} {
+		s.write("bench/volume/"+change[0], change[1])
+		if out, _ := s.check(1, "--only peers --since HEAD"); !strings.Contains(out, runs) {
+			t.Errorf("the module with another %s does not run:\n%s", change[0], out)
+		}
+		must(t, os.RemoveAll(filepath.Join(s.dir, "bench/volume/new.go")))
 	}
 }
 
