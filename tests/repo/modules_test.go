@@ -14,6 +14,9 @@ var fetchedModules = []string{"watermill"}
 
 var requiredEngine = regexp.MustCompile(`(?m)^(?:require)?\s+github\.com/warmlog/warmlog (v\S+)`)
 
+// releaseHeading matches the commit of a release in the changelog, which begins with the newest.
+var releaseHeading = regexp.MustCompile(`(?m)^## \S+ \(([0-9a-f]+)\)$`)
+
 // gitOutput runs git in the time zone of pseudo-versions.
 func gitOutput(t *testing.T, args ...string) (string, error) {
 	cmd := exec.CommandContext(t.Context(), "git", args...)
@@ -22,10 +25,10 @@ func gitOutput(t *testing.T, args ...string) (string, error) {
 	return strings.TrimSpace(string(out)), err
 }
 
-// pseudoVersion returns the version by which the go command knows the newest of some commits.
-func pseudoVersion(t *testing.T, commits ...string) (string, error) {
+// pseudoVersion returns the version by which the go command knows a commit.
+func pseudoVersion(t *testing.T, commit string) (string, error) {
 	args := []string{"log", "-1", "--abbrev=12", "--date=format-local:%Y%m%d%H%M%S", "--format=v0.0.0-%cd-%h"}
-	return gitOutput(t, append(append(args, commits...), "--")...)
+	return gitOutput(t, append(args, commit, "--")...)
 }
 
 // commitOf returns the commit in a pseudo-version. Any other version is the name of a tag.
@@ -33,15 +36,13 @@ func commitOf(version string) string { return version[strings.LastIndex(version,
 
 // The replace directive of a module has no effect for its users, who get the engine that it requires.
 func TestFetchedModulesRequireTheLastRelease(t *testing.T) {
-	baselines, err := filepath.Glob("tests/compat/testdata/*/api.txt")
-	if len(baselines) == 0 {
-		t.Fatalf("no release has a baseline: %v", err)
+	changelog, err := os.ReadFile("CHANGELOG.md")
+	must(t, err)
+	release := releaseHeading.FindSubmatch(changelog)
+	if release == nil {
+		t.Fatal("CHANGELOG.md names no release")
 	}
-	var releases []string
-	for _, path := range baselines {
-		releases = append(releases, filepath.Base(filepath.Dir(path)))
-	}
-	last, err := pseudoVersion(t, releases...)
+	last, err := pseudoVersion(t, string(release[1]))
 	if err != nil {
 		t.Skip("needs git and the history of the repository")
 	}
