@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/base/wake"
 )
 
@@ -33,7 +32,7 @@ func (b *Broker) Drain(ctx context.Context, period time.Duration) error {
 	began := time.Now()
 	waiting, cancel := context.WithTimeout(ctx, successorWait)
 	defer cancel()
-	private.Of(b.replication).BeginStop(waiting)
+	b.parts.Replication.BeginStop(waiting)
 	for {
 		err := b.handOver(ctx)
 		if err == nil {
@@ -104,7 +103,7 @@ func (b *Broker) handOver(ctx context.Context) error {
 // finishWrites begins Close. It hands over, refuses new writes, and sends the answers to the others. It waits only
 // briefly for other brokers and for clients.
 func (b *Broker) finishWrites() {
-	private.Of(b.replication).BeginClose()
+	b.parts.Replication.BeginClose()
 	within := func(limit time.Duration, step func(context.Context)) {
 		ctx, cancel := context.WithTimeout(b.ctx, limit)
 		defer cancel()

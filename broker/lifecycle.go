@@ -29,7 +29,7 @@ func (b *Broker) leadLoop() {
 		tasks.Go(func() { b.transactions.CheckLoop(term) })
 		tasks.Go(func() { b.cluster.FindRocketMQSlaves(term) })
 		tasks.Go(func() { b.cluster.UnregisterLostSlaves(term) })
-		_ = b.replication.WaitSuperseded(b.ctx) // fails if the broker closes
+		_ = b.parts.Replication.WaitSuperseded(b.ctx) // fails if the broker closes
 		b.noteLeading()
 		b.cluster.RoleChanged()
 		stop()

@@ -20,7 +20,6 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/traffic"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/broker/config"
 	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/node/lifecycle"
@@ -192,7 +191,7 @@ func (b *Broker) openNode(ctx context.Context) (err error) {
 	b.cluster.Start(b.node)
 	b.warnOfOpenReplicationPort()
 	if b.o.expectsReplicas() || b.o.Acks > 0 { // a group that serves other machines is rarely on a single one
-		private.Of(b.replication).WarnOfLoopback(append([]string{b.address}, b.o.NameServers...)...)
+		b.parts.Replication.WarnOfLoopback(append([]string{b.address}, b.o.NameServers...)...)
 	}
 	return nil
 }

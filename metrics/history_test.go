@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/base/private"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -34,7 +34,7 @@ func TestStatusPageShowsTheAgeOfALagInTheHistory(t *testing.T) {
 		time.Sleep(age)
 		master.fill(340)
 		waitfor.True(t, "the connection for fetches", func() bool {
-			return private.Of(master.Replication()).Supplier("s") != nil
+			return parts.Of(master.Store()).Replication.Supplier("s") != nil
 		})
 		store := master.Store()
 		storetest.Must(t, store.Dispatch(t.Context()))

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/group"
-	"github.com/warmlog/warmlog/internal/node/voting"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/memlease"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -28,19 +27,12 @@ const markup = "<img src=x onerror=document.body.remove()>"
 // real voters.
 type votingLease struct {
 	*memlease.Client
-	voting.Access
+	voters []replication.Voter
 }
 
-type fixedVoters struct {
-	voting.View // nil: the node calls no further method
-	all         []voting.Voter
-}
-
-func (v fixedVoters) Voters() []voting.Voter     { return v.all }
-func (fixedVoters) Attach(string)                {}
-func (fixedVoters) Addresses() []string          { return nil }
-func (fixedVoters) Obstacle() error              { return nil }
-func (fixedVoters) HaveOtherNodes([]string) bool { return false }
+func (l votingLease) KnownVoters() []replication.Voter { return l.voters }
+func (votingLease) Attach(string) []string             { return nil }
+func (votingLease) Obstacle() error                    { return nil }
 
 // evaluate runs a script in the page, and returns its result.
 func (b *browser) evaluate(script string) string {
@@ -52,11 +44,11 @@ func TestTablesShowNamesAsText(t *testing.T) {
 	t.Parallel()
 	client := memlease.NewServer().Client(time.Hour)
 	t.Cleanup(client.Close)
-	lease := votingLease{client, voting.NewAccess(fixedVoters{all: []voting.Voter{
-		{Address: "a:1", Node: new(markup), Votes: true, Leads: true, Answers: true},
-		{Address: markup, Node: new(""), Votes: true},
+	lease := votingLease{client, []replication.Voter{
+		{Address: "a:1", Node: markup, Votes: true, Leads: true, Answers: true},
+		{Address: markup, Arbiter: true, Votes: true},
 		{Address: "c:1", Answers: true},
-	}})}
+	}}
 	o := node.Options{ClientAddress: "m"}
 	o.Replication = replication.Options{Listen: testport.Address(t), Lease: lease, Init: true}
 	o.Store.SegmentSize, o.Store.Retention.MaxAge = 1<<16, 72*time.Hour

@@ -11,8 +11,6 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/base/private"
-	"github.com/warmlog/warmlog/internal/node/voting"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -45,7 +43,7 @@ type status struct {
 	// Acks is the number of slaves that must have a message. RestoreAcks returns once so many are in sync.
 	Acks, RestoreAcks int `json:",omitempty"`
 
-	Voters []voting.Voter `json:",omitempty"`
+	Voters []replication.Voter `json:",omitempty"`
 
 	Topics topicList
 	Jobs   *jobList `json:",omitempty"` // absent: there is no work queue
@@ -128,7 +126,7 @@ func (h *handler) status(ctx context.Context, wanted selection) *status {
 			}
 		}
 		s.InSync, s.Acks, s.RestoreAcks = inSync(*node), node.Acks, node.RestoreAcks
-		s.Voters = private.Of(h.node).Voters()
+		s.Voters = h.node.Voters()
 		s.Master = s.Master || node.Role == "master" // the store of a starting master is a slave
 	}
 	s.identity = h.identify(s.Master, node)

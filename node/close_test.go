@@ -27,7 +27,7 @@ func TestCloseWaitsForABusyNode(t *testing.T) {
 				isHandled.Store(true)
 			}
 		})
-		storetest.Must(t, master.Replication().ShareDocument(replication.Document{Name: "own"}))
+		master.Replication().SetDocument(replication.Document{Name: "own"})
 		began := time.Now()
 		master.close()
 		if took := time.Since(began); !isHandled.Load() || took > busy+time.Second {
@@ -176,7 +176,7 @@ func TestFlushDocumentsWaitsForANodeThatHasJustConnected(t *testing.T) {
 			others := from.Others(nil)
 			return len(others) == 1 && others[0].Connected && others[0].Name != ""
 		})
-		storetest.Must(t, from.ShareDocument(replication.Document{Name: "topics"}))
+		from.SetDocument(replication.Document{Name: "topics"})
 		waitfor.Call(t, "the flush", from.FlushDocuments)
 		if _, ok := to.Document("topics"); !ok {
 			t.Error("the other node lacks the document")

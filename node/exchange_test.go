@@ -37,7 +37,7 @@ func TestHungSlaveDoesNotPreventClose(t *testing.T) {
 			<-proceed
 		}
 		slave.open().follows(master)
-		storetest.Must(t, master.Replication().ShareDocument(replication.Document{Name: "own"}))
+		master.Replication().SetDocument(replication.Document{Name: "own"})
 		waitfor.Receive(t, "the hung slave", hangs)
 		began := time.Now()
 		master.close()
@@ -53,13 +53,13 @@ func TestStatusReportsOffsetsThatCannotBeShared(t *testing.T) {
 		m := newMember(t, "a").open()
 		m.fill("x", 1)
 		filler := make([]byte, 256<<20)
-		for version := int64(1); m.Replication().ShareDocument(
-			replication.Document{Name: "filler", Version: version, Data: filler}) != nil; version++ {
+		for version := int64(1); !m.Replication().SetDocument(
+			replication.Document{Name: "filler", Version: version, Data: filler}); version++ {
 			filler = filler[1:]
 		}
 		m.commit(1)
 		waitfor.True(t, "the report", func() bool { return m.Status().OffsetsUnshared })
-		storetest.Must(t, m.Replication().ShareDocument(replication.Document{Name: "filler"}))
+		m.Replication().SetDocument(replication.Document{Name: "filler"})
 		storetest.Must(t, m.Reset(topic, group, 0, 0))
 		waitfor.True(t, "the end of the report", func() bool { return !m.Status().OffsetsUnshared })
 	})

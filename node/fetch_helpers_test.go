@@ -11,9 +11,8 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	workqueue "github.com/warmlog/warmlog/group"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/files/remote"
-	"github.com/warmlog/warmlog/internal/node/network"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -27,7 +26,7 @@ func (m *member) supplies(master *member) {
 	m.t.Helper()
 	m.follows(master)
 	waitfor.True(m.t, "the connection for fetches", func() bool {
-		return private.Of(master.Replication()).Supplier(m.self().Name) != nil
+		return parts.Of(master.Store()).Replication.Supplier(m.self().Name) != nil
 	})
 }
 
@@ -200,7 +199,7 @@ type cable struct {
 // newCable connects a slave that is not open yet with its master.
 func newCable(master, slave *member) *cable {
 	c := &cable{Machine: slave.machine, fetches: bubble.NewMachine(slave.t), master: master.machine}
-	network.Set(&slave.options.Replication, c)
+	slave.options.Replication.Network = c
 	return c
 }
 

@@ -18,7 +18,6 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
-	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/schedule"
 )
 
@@ -163,7 +162,6 @@ func (c *callee) namingCalls(ctx context.Context, name string) map[string]func()
 		"Pull of a group":   func() error { return c.tryPull(ctx, node.PullRequest{Topic: topic, Group: name}).err },
 		"Consume":           consume(node.ConsumeOptions{Topic: name, Group: name}),
 		"GiveUpSource":      func() error { return errorOf(c.GiveUpSource(ctx, name)) },
-		"ShareDocument":     func() error { return c.Replication().ShareDocument(replication.Document{Name: name}) },
 
 		"group.Open": func() error { return errorOf(workqueue.Open(c.Store(), name, workqueue.Options{})) },
 		"Ack":        func() error { return g.Ack(ctx, workqueue.Lease{Topic: name}) },

@@ -94,7 +94,7 @@ func TestAbandonedChangesOfTopicsAreTakenBack(t *testing.T) {
 // dropsDocuments keeps the table of a node from the others, so that they have to rely on their logs.
 func (m *member) dropsDocuments() {
 	d := replication.Document{Name: "about/topics", Version: 1 << 62, Data: []byte(`{"next":-1}`)}
-	storetest.Must(m.t, m.Replication().ShareDocument(d))
+	m.Replication().SetDocument(d)
 }
 
 func TestNodeWithoutTheRecordsGetsTheTopics(t *testing.T) {
@@ -307,7 +307,7 @@ func TestDocumentOfAFormerMasterIsReplaced(t *testing.T) {
 		b.follows(a)
 		abandoned := `{"next":0}` + "\n" + `{"topicConfigTable":{"abandoned":{}}}`
 		d := replication.Document{Name: "about/topics", Data: []byte(abandoned)}
-		storetest.Must(t, b.Replication().ShareDocument(d))
+		b.Replication().SetDocument(d)
 		time.Sleep(exchange)
 		a.lists(described)
 		b.lists(described)

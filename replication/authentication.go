@@ -123,7 +123,7 @@ func (l *link) sendProof(proof []byte) error {
 func (l *link) receiveProof(size int) ([]byte, error) {
 	b, err := l.expect(kindProof)
 	if err == nil && len(b) != size {
-		err = fmt.Errorf("%w: a proof of %d bytes instead of %d", ErrWire, len(b), size)
+		err = fmt.Errorf("%w: a proof of %d bytes instead of %d", errWire, len(b), size)
 	}
 	return slices.Clone(b), err
 }

@@ -57,7 +57,7 @@ func TestRecordedProofIsRefused(t *testing.T) {
 	if _, err := l.conn.Write(record.written.Bytes()); err != nil {
 		t.Error(err)
 	}
-	if err := waitfor.Receive(t, "the result", result); !errors.Is(err, ErrRefused) {
+	if err := waitfor.Receive(t, "the result", result); !errors.Is(err, errRefused) {
 		t.Error(err)
 	}
 }
@@ -79,7 +79,7 @@ func TestReflectedProofIsRefused(t *testing.T) {
 	if err := l.sendProof(b[nonceSize:]); err != nil {
 		t.Fatal(err)
 	}
-	if err := waitfor.Receive(t, "the result", result); !errors.Is(err, ErrRefused) {
+	if err := waitfor.Receive(t, "the result", result); !errors.Is(err, errRefused) {
 		t.Error(err)
 	}
 }
@@ -159,7 +159,7 @@ func TestSlaveWithoutLogIsNotInSync(t *testing.T) {
 			l, nonce, result := join(t, n, hello{Name: "slave", End: row.has})
 			_ = row.send(l, nonce) // the node may close the connection earlier
 			err := waitfor.Receive(t, "the result", result)
-			if !errors.Is(err, ErrDiverged) && !errors.Is(err, ErrWire) {
+			if !errors.Is(err, errDiverged) && !errors.Is(err, errWire) {
 				t.Error(err)
 			}
 			if to := n.master.confirmed.Load(); to > row.has || row.has > 0 && to >= 0 {

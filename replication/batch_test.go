@@ -56,8 +56,8 @@ func TestPromotedSlaveHasNoPartOfBatch(t *testing.T) {
 		epoch := slave.node.Epoch()
 		must(t, slave.node.Promote(t.Context(), true))
 		storetest.Whole(t, slave.store, "orders", 0, 10)
-		if end, _ := slave.node.EpochEnd(epoch); end != begin || slave.node.AcceptedFrom() != begin {
-			t.Errorf("the epoch ends at %d, the next begins at %d; want %d", end, slave.node.AcceptedFrom(), begin)
+		if end, _ := slave.node.Part().EpochEnd(epoch); end != begin || slave.node.Part().AcceptedFrom() != begin {
+			t.Errorf("the epoch ends at %d, the next begins at %d; want %d", end, slave.node.Part().AcceptedFrom(), begin)
 		}
 		storetest.Append(t, slave.store, "orders", 0, 10, 5)
 

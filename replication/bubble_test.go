@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/node/network"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/replication"
+	"github.com/warmlog/warmlog/replication/internal/network"
 )
 
 // latency is that of a network in memory. Without it, a reaction would have the same simulated time as its cause.

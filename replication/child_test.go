@@ -100,7 +100,7 @@ func TestNode(t *testing.T) {
 			n.quiet()
 			tell("Q %d", parts.Of(n.store).Ends().Written)
 		case "status":
-			text, err := json.Marshal(nodeStatus{n.node.Status(), n.node.AcceptedFrom()})
+			text, err := json.Marshal(nodeStatus{n.node.Status(), n.node.Part().AcceptedFrom()})
 			must(t, err)
 			tell("T %s", text)
 		case "end":

@@ -25,7 +25,7 @@ const comparedBytes = 8 << 20
 // The key is then the nonce of its master, so that a recorded proof is worthless.
 func (r *logRange) mac(log *parts.Parts, key []byte) ([]byte, error) {
 	if r.From < 0 {
-		return nil, fmt.Errorf("%w: the log cannot be compared from %d on", ErrWire, r.From)
+		return nil, fmt.Errorf("%w: the log cannot be compared from %d on", errWire, r.From)
 	}
 	hash := hmac.New(sha256.New, key)
 	buf := make([]byte, max(0, min(blockSize, r.To-r.From)))
@@ -43,11 +43,11 @@ func (r *logRange) mac(log *parts.Parts, key []byte) ([]byte, error) {
 	return hash.Sum(nil), nil
 }
 
-// compare returns ErrDiverged if the range of a log has another MAC.
+// compare returns errDiverged if the range of a log has another MAC.
 func (r *logRange) compare(log *parts.Parts) error {
 	mac, err := r.mac(log, nil)
 	if err == nil && r.From < r.To && !hmac.Equal(mac, r.MAC) {
-		err = fmt.Errorf("%w between %d and %d", ErrDiverged, r.From, r.To)
+		err = fmt.Errorf("%w between %d and %d", errDiverged, r.From, r.To)
 	}
 	return err
 }
@@ -64,7 +64,7 @@ func (r *logRange) compare(log *parts.Parts) error {
 // begin continues the log where a welcome says, unless the logs have to be compared byte by byte first.
 func (c *copier) begin(ctx context.Context, w *welcome) error {
 	err := c.startCopy(ctx, w)
-	if !errors.Is(err, ErrDiverged) || w.Same.To-w.Same.From > comparedBytes {
+	if !errors.Is(err, errDiverged) || w.Same.To-w.Same.From > comparedBytes {
 		return err
 	}
 	ours, err := c.n.repairs.store.Read(w.Same.From, w.Same.To)
@@ -88,9 +88,9 @@ func (c *copier) startCopy(ctx context.Context, w *welcome) error {
 func (c *copier) compareBytes(ctx context.Context, theirs []byte) error {
 	w := c.compared
 	if w == nil || c.placed.Load() || len(theirs) > 0 && int64(len(theirs)) != w.Same.To-w.Same.From {
-		return fmt.Errorf("%w: %d bytes to compare", ErrWire, len(theirs))
+		return fmt.Errorf("%w: %d bytes to compare", errWire, len(theirs))
 	}
-	diverged := fmt.Errorf("%w between %d and %d", ErrDiverged, w.Same.From, w.Same.To)
+	diverged := fmt.Errorf("%w between %d and %d", errDiverged, w.Same.From, w.Same.To)
 	if len(theirs) == 0 {
 		return diverged
 	}
@@ -109,7 +109,7 @@ func (c *copier) compareBytes(ctx context.Context, theirs []byte) error {
 func (s *server) compareBytes(ctx context.Context, theirs []byte) error {
 	same, store := s.same.Swap(nil), s.n.repairs.store
 	if same == nil || s.proven || int64(len(theirs)) != same.To-same.From {
-		return fmt.Errorf("%w: %d bytes to compare", ErrWire, len(theirs))
+		return fmt.Errorf("%w: %d bytes to compare", errWire, len(theirs))
 	}
 	frame := make([]byte, headSize)
 	err := store.Resembles(ctx, same.From, theirs)

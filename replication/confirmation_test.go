@@ -433,7 +433,7 @@ func TestMasterAcceptsFromTheEndOfItsLog(t *testing.T) {
 		end := next.node.Status().Written
 		must(t, next.promote(false))
 		g.confirm(1)
-		if from := next.node.AcceptedFrom(); from != end {
+		if from := next.node.Part().AcceptedFrom(); from != end {
 			t.Errorf("the master accepts messages from %d on, and its log ended at %d", from, end)
 		}
 	})
@@ -448,7 +448,7 @@ func TestMasterRefusesAppendsDuringClose(t *testing.T) {
 		defer node.BlockWatermark()()
 		results := master.beginAppends()
 		superseded := make(chan error, 1)
-		go func() { superseded <- node.WaitSuperseded(t.Context()) }()
+		go func() { superseded <- node.Part().WaitSuperseded(t.Context()) }()
 		time.Sleep(moment)
 		go func() { _ = node.Close() }() // the cleanup waits for it
 		wantResults(t, results(), replication.ErrClosed)

@@ -128,7 +128,7 @@ func TestIdleLinkStays(t *testing.T) {
 		caughtUp(t, slave, master)
 		signs, heard := 0, time.Time{}
 		until(t, slave, func(s replication.Status) bool {
-			if strings.Contains(s.State, replication.ErrWire.Error()) || master.node.Status().Counters.Broken > 0 {
+			if strings.Contains(s.State, "broken frame") || master.node.Status().Counters.Broken > 0 {
 				t.Fatalf("%+v", s)
 			}
 			if s.Master != nil && s.Master.Heard.After(heard) {

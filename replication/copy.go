@@ -74,7 +74,7 @@ func (n *Node) copyFrom(ctx context.Context, l *link, why purpose, what want) (c
 	if c.syncsLater { // reports to other nodes must not name bytes that a power cut can lose
 		_ = n.log.Flush(context.Background(), n.log.Ends().Written) // Ends reports a failure
 	}
-	isUntold := !errors.Is(err, ErrRefused) || errors.Is(err, core.ErrTooOld)
+	isUntold := !errors.Is(err, errRefused) || errors.Is(err, core.ErrTooOld)
 	if err != nil && ctx.Err() == nil && isUntold {
 		// No read limits this write any more.
 		l.limitWrites()
@@ -149,7 +149,7 @@ func (c *copier) frame(ctx context.Context, k kind, b []byte) error {
 		return c.tombstones.receive(b)
 	}
 	if !c.placed.Load() {
-		return fmt.Errorf("%w: kind %d before a welcome", ErrWire, k)
+		return fmt.Errorf("%w: kind %d before a welcome", errWire, k)
 	}
 	switch k {
 	case kindLog:
@@ -167,14 +167,14 @@ func (c *copier) frame(ctx context.Context, k kind, b []byte) error {
 	case kindFetch, kindBytes:
 		return c.donor.receive(k, b)
 	default:
-		return fmt.Errorf("%w: kind %d from a master", ErrWire, k)
+		return fmt.Errorf("%w: kind %d from a master", errWire, k)
 	}
 }
 
 // receiveWelcome adopts the report of the other node, and goes on to the start of the copy.
 func (c *copier) receiveWelcome(ctx context.Context, b []byte) error {
 	if c.isWelcomed {
-		return fmt.Errorf("%w: a second welcome", ErrWire)
+		return fmt.Errorf("%w: a second welcome", errWire)
 	}
 	w, err := decodeWelcome(b)
 	if err != nil {

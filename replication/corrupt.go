@@ -68,7 +68,7 @@ func (c *copier) corrupt(ctx context.Context, b []byte) error {
 	size := c.n.store.SegmentSize()
 	c.collected = append(c.collected, part.Bytes...)
 	if len(c.partial) > 0 || int64(len(c.collected)) > size-c.next%size {
-		return fmt.Errorf("%w: %d corrupt bytes for %d", ErrWire, len(c.collected), c.next)
+		return fmt.Errorf("%w: %d corrupt bytes for %d", errWire, len(c.collected), c.next)
 	}
 	c.link.peer.bytes.Add(int64(len(part.Bytes)))
 	if part.Range == nil {
@@ -76,7 +76,7 @@ func (c *copier) corrupt(ctx context.Context, b []byte) error {
 	}
 	store := c.n.repairs.store
 	if err := store.Validate(*part.Range); err != nil || part.Range.From != c.next {
-		wire := fmt.Errorf("%w: corrupt bytes for %d, the log continues at %d", ErrWire, part.Range.From, c.next)
+		wire := fmt.Errorf("%w: corrupt bytes for %d, the log continues at %d", errWire, part.Range.From, c.next)
 		return errors.Join(wire, err)
 	}
 	if c.purpose == toFollow {

@@ -92,7 +92,7 @@ func TestMasterCopiesLostEnd(t *testing.T) {
 		if got := parts.Of(master.store).Ends().Written; got != end {
 			t.Fatalf("its log ends at %d instead of %d", got, end)
 		}
-		if at, hasEnded := master.node.EpochEnd(1); !hasEnded || at != end {
+		if at, hasEnded := master.node.Part().EpochEnd(1); !hasEnded || at != end {
 			t.Errorf("the first epoch ends at %d instead of %d", at, end)
 		}
 		master.fill(300, 30)

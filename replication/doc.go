@@ -9,7 +9,7 @@
 //     etcdlease uses etcd. The lease also stores the in-sync set: the nodes that have all acknowledged messages. Only
 //     one of them can become the leader. A leader stops accepting messages before the next one begins.
 //
-// Each change of the master begins an [Epoch] of the log.
+// Each change of the master begins an epoch of the log: see [Node.Epoch].
 //
 // # Guarantees
 //

@@ -14,8 +14,7 @@ import (
 	"github.com/warmlog/warmlog/internal/base/wake"
 )
 
-// ErrDocument is returned for a document that other nodes cannot receive: see [Node.ShareDocument].
-var ErrDocument = errors.New("the document cannot be shared")
+var errDocument = errors.New("the document cannot be shared")
 
 // Document is data of the embedding broker that all nodes share, such as topics or consumer offsets. Nodes exchange
 // documents in both directions, and the highest version wins.
@@ -55,7 +54,7 @@ func (d *documents) checkHead(h documentHead) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if err := d.checkLocked(h); err != nil {
-		return fmt.Errorf("%w: %w", ErrWire, err)
+		return fmt.Errorf("%w: %w", errWire, err)
 	}
 	return nil
 }
@@ -87,7 +86,7 @@ func (d *documents) set(one Document) (bool, error) {
 		return false, nil
 	}
 	if err := d.checkLocked(headOf(&one)); err != nil {
-		return false, fmt.Errorf("%w: %w", ErrDocument, err)
+		return false, fmt.Errorf("%w: %w", errDocument, err)
 	}
 	return d.putLocked(one), nil
 }
@@ -126,18 +125,12 @@ func (d *documents) newer(theirs map[string]int64) (list []Document) {
 	return list
 }
 
-// ShareDocument sends a document to the other nodes, including those that connect later. It does nothing if this node
+// SetDocument sends a document to the other nodes, including those that connect later. It does nothing if this node
 // has the same or a higher version. With version 0, the document gets the next version, unless its data are unchanged.
 // The caller must not change the data afterwards.
 //
-// All documents together can have 256 MiB. ShareDocument refuses more with [ErrDocument], as it does a version that is
-// negative or above 1<<62. The last version of the document then stays.
-func (n *Node) ShareDocument(d Document) error {
-	_, err := n.setDocument(d)
-	return err
-}
-
-// SetDocument is like [Node.ShareDocument], and reports whether the document is sent. It logs a refusal.
+// All documents together can have 256 MiB. SetDocument refuses more, as it does a version that is negative or above
+// 1<<62. It logs that, and the last version of the document stays. It reports whether the document is sent.
 func (n *Node) SetDocument(d Document) bool {
 	newer, err := n.setDocument(d)
 	if err != nil && n.documents.refused.isNew(err) {

@@ -21,7 +21,7 @@ func TestLimitsOfDocuments(t *testing.T) {
 		{Document{Name: "large", Version: 1, Data: make([]byte, maxDocuments)}, false},
 		{Document{Name: "topics", Version: 3, Data: make([]byte, maxDocuments-200)}, true}, // replaces a smaller one
 	} {
-		if err := d.check(&row.one); (err == nil) != row.kept || err != nil && !errors.Is(err, ErrWire) {
+		if err := d.check(&row.one); (err == nil) != row.kept || err != nil && !errors.Is(err, errWire) {
 			t.Errorf("%s, version %d, %d bytes: %v", row.one.Name, row.one.Version, len(row.one.Data), err)
 		}
 	}

@@ -110,7 +110,7 @@ func (d *donor) announceRepair() { signal(d.announce) }
 func (d *donor) receive(k kind, b []byte) error {
 	if k == kindBytes {
 		if len(b) < offsetSize || len(b) > offsetSize+maxFetch {
-			return fmt.Errorf("%w: an answer of %d bytes", ErrWire, len(b))
+			return fmt.Errorf("%w: an answer of %d bytes", errWire, len(b))
 		}
 		replace(d.answers, slices.Clone(b))
 		return nil
@@ -120,14 +120,14 @@ func (d *donor) receive(k kind, b []byte) error {
 		return err
 	}
 	if f.From < 0 || f.To < f.From || f.To-f.From > maxFetch {
-		return fmt.Errorf("%w: a request for the log from %d to %d", ErrWire, f.From, f.To)
+		return fmt.Errorf("%w: a request for the log from %d to %d", errWire, f.From, f.To)
 	}
 	if f.Suspect != nil {
 		d.repairs.store.List().Suspect(*f.Suspect)
 	}
 	for _, record := range f.Corrected {
 		if err := d.repairs.store.Validate(record); err != nil {
-			return fmt.Errorf("%w: %w", ErrWire, err)
+			return fmt.Errorf("%w: %w", errWire, err)
 		}
 	}
 	if f.Repaired {

@@ -7,14 +7,6 @@ import (
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
-// Epoch is a part of the log. A new one begins when another node becomes the master, or when a master continues
-// although it may have lost messages. It ends where the next one begins.
-type Epoch struct {
-	Number int64  `json:"number"`
-	Start  int64  `json:"start"` // physical offset
-	ID     string `json:"id"`    // random: two masters may use the same number
-}
-
 // epochs are those of one log, in ascending order.
 type epochs = core.Epochs
 
@@ -24,7 +16,8 @@ const never = core.Never
 // randomID returns at least 128 random bits as text.
 func randomID() string { return rand.Text() }
 
-// Epoch returns the number of the current epoch.
+// Epoch returns the number of the current epoch, which is a part of the log. A new one begins when another node becomes
+// the master, or when a master continues although it may have lost messages.
 func (n *Node) Epoch() int64 { return n.state.get().Epochs.Last().Number }
 
 // maxHistory is the number of epochs that newestEpochs returns.
@@ -48,15 +41,4 @@ func (n *Node) newestEpochs() positions.History {
 type knownHistory struct {
 	state  *core.State
 	epochs positions.History
-}
-
-// EpochEnd returns the physical offset where an epoch ends: at the beginning of the next one of this log. It returns
-// false if the epoch is the current one.
-func (n *Node) EpochEnd(number int64) (int64, bool) {
-	for _, e := range n.state.get().Epochs {
-		if e.Number > number {
-			return e.Start, true
-		}
-	}
-	return 0, false
 }

@@ -18,7 +18,7 @@ func TestEpochEndsWhereTheNextOneWithRecordsBegins(t *testing.T) {
 		master.setAcks(1)
 		g.confirm(1)
 		for epoch := first; epoch <= first+2; epoch++ {
-			end, ended := master.node.EpochEnd(epoch)
+			end, ended := master.node.Part().EpochEnd(epoch)
 			if isLast := epoch == first+2; ended == isLast || (ended && end != want) {
 				t.Errorf("epoch %d has ended: %v, at %d; the last one begins at %d", epoch, ended, end, want)
 			}

@@ -31,22 +31,20 @@ var (
 	// ErrIncomplete: the log of this node may lack messages that others have. See [Options].Replicas and AcceptLoss.
 	ErrIncomplete = core.ErrIncomplete
 
-	// ErrRefused: the other node refuses the connection. The error has its reason.
-	ErrRefused = core.ErrRefused
-
-	// ErrDiverged: two logs differ at an offset where they should be equal. Nothing was changed.
-	ErrDiverged = core.ErrDiverged
-
 	// ErrNotRemovable: [Node.Remove] has refused, and changed nothing. The error has the reason.
 	ErrNotRemovable = core.ErrNotRemovable
 
-	// ErrWire: received bytes violate the protocol.
-	ErrWire = errors.New("broken frame")
+	// errRefused: the other node refuses the connection. The error has its reason.
+	errRefused = core.ErrRefused
+	// errDiverged: two logs differ at an offset where they should be equal. Nothing was changed.
+	errDiverged = core.ErrDiverged
+	// errWire: received bytes violate the protocol.
+	errWire = errors.New("broken frame")
 
 	errGone = commitlog.ErrGone
 
 	errClosedSlave = fmt.Errorf("%w: the store is a slave, and %w", warmlog.ErrRole, ErrClosed)
 )
 
-// refusedHere returns the [ErrRefused] with which a node ends a connection that it has opened.
-func refusedHere(reason error) error { return fmt.Errorf("%w by this node: %w", ErrRefused, reason) }
+// refusedHere returns the errRefused with which a node ends a connection that it has opened.
+func refusedHere(reason error) error { return fmt.Errorf("%w by this node: %w", errRefused, reason) }

@@ -206,11 +206,11 @@ func (x *exchange) receive(k kind, b []byte) error {
 
 func (x *exchange) receiveAck(b []byte) error {
 	if len(b) != 8 {
-		return fmt.Errorf("%w: an acknowledgement of documents has %d bytes", ErrWire, len(b))
+		return fmt.Errorf("%w: an acknowledgement of documents has %d bytes", errWire, len(b))
 	}
 	count := int64(binary.BigEndian.Uint64(b))
 	if sent := x.sent.Load(); count < x.acked.Load() || count > sent {
-		return fmt.Errorf("%w: %d frames of documents are acknowledged, %d were sent", ErrWire, count, sent)
+		return fmt.Errorf("%w: %d frames of documents are acknowledged, %d were sent", errWire, count, sent)
 	}
 	x.acked.Store(count)
 	x.n.documents.changed.Changed()
@@ -223,9 +223,9 @@ func (x *exchange) receiveHead(b []byte) error {
 	case err != nil:
 		return err
 	case x.large != nil:
-		return fmt.Errorf("%w: document %.50q begins within %.50q", ErrWire, h.Name, x.large.Name)
+		return fmt.Errorf("%w: document %.50q begins within %.50q", errWire, h.Name, x.large.Name)
 	case h.Size <= 0:
-		return fmt.Errorf("%w: document %.50q has %d bytes", ErrWire, h.Name, h.Size)
+		return fmt.Errorf("%w: document %.50q has %d bytes", errWire, h.Name, h.Size)
 	}
 	x.large = &assembly{documentHead: h, missing: h.Size, refusal: x.n.documents.checkHead(h)}
 	x.isAssembling.Store(true)
@@ -236,7 +236,7 @@ func (x *exchange) receiveHead(b []byte) error {
 func (x *exchange) receivePart(b []byte) error {
 	a := x.large
 	if a == nil || len(b) > a.missing {
-		return fmt.Errorf("%w: a part of %d bytes belongs to no document", ErrWire, len(b))
+		return fmt.Errorf("%w: a part of %d bytes belongs to no document", errWire, len(b))
 	}
 	if a.refusal == nil {
 		// The buffer grows with the received bytes: the head alone must not reserve memory.

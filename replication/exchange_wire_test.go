@@ -37,7 +37,7 @@ func TestInvalidFramesOfDocumentsEndTheConnection(t *testing.T) {
 	} {
 		x := pipedExchange(t)
 		for i, f := range frames {
-			if err := x.receive(f.kind, []byte(f.content)); errors.Is(err, ErrWire) != (i == len(frames)-1) {
+			if err := x.receive(f.kind, []byte(f.content)); errors.Is(err, errWire) != (i == len(frames)-1) {
 				t.Errorf("%s, frame %d: %v", what, i, err)
 			}
 		}

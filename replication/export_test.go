@@ -1,14 +1,22 @@
 package replication
 
-import "github.com/warmlog/warmlog/internal/node/network"
+import "github.com/warmlog/warmlog/internal/store/parts"
 
-// Network replaces TCP between nodes.
-type Network = network.Network
+var ErrDocument = errDocument
 
 // WithNetwork returns the options with another network.
 func (o Options) WithNetwork(n Network) Options {
-	network.Set(&o, n)
+	o.Network = n
 	return o
+}
+
+// Part returns the node as the packages of this module see it.
+func (n *Node) Part() parts.Replication { return part{n} }
+
+// ShareDocument is SetDocument with the refusal as an error.
+func (n *Node) ShareDocument(d Document) error {
+	_, err := n.setDocument(d)
+	return err
 }
 
 // BlockStateWrites makes writes of the state file hang, until the returned function is called.

@@ -216,7 +216,7 @@ func isLastingRefusal(err error) bool {
 	if r := (*refusal)(nil); errors.As(err, &r) {
 		return r.Report == nil && !r.Self
 	}
-	return errors.Is(err, ErrRefused) || errors.Is(err, ErrDiverged)
+	return errors.Is(err, errRefused) || errors.Is(err, errDiverged)
 }
 
 // observeRefusal records the end of an accepted connection if it was a refusal. name is empty before the hello.

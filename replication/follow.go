@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/base/backoff"
 	"github.com/warmlog/warmlog/internal/base/fault"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/replication/internal/core"
@@ -52,7 +53,8 @@ func (n *Node) followMaster(ctx context.Context, named string) {
 	n.unfollowed.Store(nil)
 	supplies := &supplies{n: n}
 	defer supplies.stop()
-	for wait, turn := minRetry, 0; ctx.Err() == nil; {
+	var pauses backoff.Backoff
+	for turn := 0; ctx.Err() == nil; {
 		addresses := n.masterAddresses(named)
 		address := cmp.Or(redirect, addresses[turn%len(addresses)])
 		n.warnOfLoopback(address)
@@ -85,21 +87,20 @@ func (n *Node) followMaster(ctx context.Context, named string) {
 		if redirect = refused.Follows; n.o.Lease != nil { // else that node may know a later master
 			redirect = ""
 		}
-		if errors.Is(err, ErrWire) {
+		if errors.Is(err, errWire) {
 			n.counters.broken.Add(1)
 		}
 		// It has connected, and was refused for another reason than a change of roles.
 		isRefused := p != last && time.Since(began) < time.Second && refused.Report == nil
 		if n.log.Ends().Written > had || p != last && p.placed.Load() && time.Since(began) >= time.Second {
-			wait = minRetry
+			pauses.Reset()
 		}
 		n.noteFailure(address, err, p != last && p.placed.Load())
 		if logged.isNew(err) {
 			n.o.Logger.Info("no connection to the master, retrying", "error", err)
 		}
-		wait = min(wait, n.retryLimit(isRefused, supplies.isPaused()))
+		wait := pauses.Next(minRetry, n.retryLimit(isRefused, supplies.isPaused()))
 		sleep(ctx, wait/2+rand.N(wait))
-		wait *= 2
 	}
 }
 

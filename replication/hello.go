@@ -85,8 +85,8 @@ type refusal struct {
 // Error implements error, for the node that is refused.
 func (r *refusal) Error() string { return r.Reason }
 
-// Unwrap makes a refusal an [ErrRefused].
-func (r *refusal) Unwrap() error { return ErrRefused }
+// Unwrap makes a refusal an errRefused.
+func (r *refusal) Unwrap() error { return errRefused }
 
 // welcome says where the log of a node continues.
 type welcome struct {

@@ -95,7 +95,7 @@ func TestMasterKeepsOneConnectionForEachName(t *testing.T) {
 		first, _, ended, err := sayHello(t, n, func(*hello) {})
 		storetest.Must(t, err)
 		discardFrames(first)
-		if _, _, _, err := sayHello(t, n, func(h *hello) { h.Process = "second" }); !errors.Is(err, ErrRefused) {
+		if _, _, _, err := sayHello(t, n, func(h *hello) { h.Process = "second" }); !errors.Is(err, errRefused) {
 			t.Errorf("another process with the same name: %v", err)
 		}
 		_, _, _, err = sayHello(t, n, func(*hello) {})
@@ -150,7 +150,7 @@ func TestSlaveGetsAndConfirmsNothingBeforeItsProof(t *testing.T) {
 				discardFrames(l)
 				synctest.Wait()
 				storetest.Must(t, send(t, n, l, nonce))
-				if err := waitfor.Receive(t, "the end of the connection", result); !errors.Is(err, ErrWire) {
+				if err := waitfor.Receive(t, "the end of the connection", result); !errors.Is(err, errWire) {
 					t.Error(err)
 				}
 				if slave := n.Status().Slaves[0]; slave.Written != nil || slave.Flushed != nil || slave.Bytes > 0 {
@@ -174,7 +174,7 @@ func TestMasterCountsTheHighestAcknowledgementOfSentRecords(t *testing.T) {
 			storetest.Must(t, l.send(a.frame()))
 			synctest.Wait()
 		}
-		if err := waitfor.Receive(t, "the end of the connection", result); !errors.Is(err, ErrWire) {
+		if err := waitfor.Receive(t, "the end of the connection", result); !errors.Is(err, errWire) {
 			t.Error(err)
 		}
 		if slave := n.Status().Slaves[0]; *slave.Written != end || *slave.Flushed != end-1 {
@@ -277,10 +277,10 @@ func TestSlaveEndsTheConnectionAtAnInvalidFrame(t *testing.T) {
 		frames [][]byte // valid records follow them
 		want   error    // nil: any error
 	}{
-		"no welcome":       {nil, ErrWire},
-		"second welcome":   {[][]byte{welcomed, welcomed}, ErrWire},
+		"no welcome":       {nil, errWire},
+		"second welcome":   {[][]byte{welcomed, welcomed}, errWire},
 		"other segments":   {[][]byte{jsonFrame(t, kindWelcome, otherSegments)}, nil},
-		"huge term":        {[][]byte{jsonFrame(t, kindWelcome, hugeTerm)}, ErrWire},
+		"huge term":        {[][]byte{jsonFrame(t, kindWelcome, hugeTerm)}, errWire},
 		"gap":              {[][]byte{welcomed, logFrame(1, end, records)}, commitlog.ErrDiscontinuous},
 		"corrupt record":   {[][]byte{welcomed, logFrame(0, end, corrupt)}, warmlog.ErrCorrupt},
 		"refused deletion": {[][]byte{welcomed, deletion}, warmlog.ErrInvalid},

@@ -14,7 +14,7 @@ import (
 //
 // A Lease may also have a method Fault() error, which does not block. A node calls it at least once a second, and
 // reports its error as the [Fault] "lease-degraded". If it has a method Readiness(context.Context) error,
-// [Node.Readiness] includes its result.
+// [Node.Readiness] includes its result. See also [VotingLease].
 type Lease interface {
 	// Watch returns the state of the cluster once its revision differs from after. Watch(ctx, 0) returns at once.
 	Watch(ctx context.Context, after int64) (Cluster, error)

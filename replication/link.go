@@ -141,7 +141,7 @@ func (l *link) expect(want kind) ([]byte, error) {
 	case k == kindRefuse && l.peer != nil:
 		return nil, l.refusal(b)
 	}
-	return nil, fmt.Errorf("%w: kind %d instead of %d", ErrWire, k, want)
+	return nil, fmt.Errorf("%w: kind %d instead of %d", errWire, k, want)
 }
 
 // refusal returns the error for a frame of kind kindRefuse.

@@ -30,7 +30,7 @@ func (n *Node) accept() {
 			defer conn.Close()
 			defer context.AfterFunc(n.ctx, func() { _ = conn.Close() })()
 			err := n.serve(n.ctx, conn)
-			if errors.Is(err, ErrWire) {
+			if errors.Is(err, errWire) {
 				n.counters.broken.Add(1)
 			}
 			if err != nil && !errors.Is(err, io.EOF) && n.ctx.Err() == nil && n.ended.isNew(err) {
@@ -71,7 +71,7 @@ func (n *Node) serve(ctx context.Context, conn net.Conn) (err error) {
 	}
 	reject := func(format string, args ...any) error {
 		n.counters.refused.Add(1)
-		return fmt.Errorf("%w: "+format, append([]any{ErrRefused}, args...)...)
+		return fmt.Errorf("%w: "+format, append([]any{errRefused}, args...)...)
 	}
 	if n.o.TLS != nil {
 		secure := tls.Server(conn, n.o.TLS)

@@ -211,7 +211,7 @@ func (m *master) held(ctx context.Context, ws *waiters, end int64) (int, error) 
 	return count, fmt.Errorf("%w: log up to %d, by %d of %d: %w", ErrNotHeld, end, count, m.acks(), err)
 }
 
-// awaitCopies is parts.Parts.AwaitCopies.
+// awaitCopies is parts.Replication.AwaitCopies.
 func (m *master) awaitCopies(ctx context.Context, end int64) error {
 	lacks := func(p *peer) bool { return m.waitsFor(p, end) && p.holds(m.n.o.AckFlushed) < end }
 	defer m.count() // so that the appends have their results, too
@@ -333,7 +333,7 @@ func (m *master) part(p *peer, why error) {
 	m.noteDepartureLocked(p)
 	if p.protocol == RocketMQ {
 		delete(m.peers, p.name)
-		if errors.Is(why, ErrRefused) || errors.Is(why, ErrWire) || errors.Is(why, errGone) {
+		if errors.Is(why, errRefused) || errors.Is(why, errWire) || errors.Is(why, errGone) {
 			m.peers[p.host()] = p
 		}
 	}

@@ -13,25 +13,19 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/fault"
 	"github.com/warmlog/warmlog/internal/base/wake"
-	"github.com/warmlog/warmlog/internal/node/network"
-	"github.com/warmlog/warmlog/internal/node/voting"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
 // Node is a store in a replication group: its master, or a slave. All methods may be called concurrently.
 //
-//   - Waiting for a role: [Node.Ready], [Node.WaitForSlaves], [Node.WaitSuperseded].
+//   - Waiting for a role: [Node.Ready], [Node.WaitForSlaves].
 //   - Changing it: [Node.Promote], [Node.Follow], [Node.HandOver], [Node.Close].
 //   - The number of slaves: [Node.Acks], [Node.SetAcks], [Node.LowerAcks].
 //   - The nodes of the group: [Node.Remove].
-//   - Monitoring: [Node.IsMaster], [Node.Status], [Node.Readiness], [Node.Others], [Node.Address].
+//   - Monitoring: [Node.IsMaster], [Node.Status], [Node.Readiness], [Node.Epoch], [Node.Others], [Node.Voters].
 //   - Data beside the log: [Node.SetDocument], [Node.Document].
-//   - Epochs: [Node.Epoch], [Node.EpochEnd], [Node.AcceptedFrom].
 type Node struct {
-	//lint:ignore U1000 package private uses it
-	nodeAccess
-
 	store    *warmlog.Store
 	log      *parts.Parts // of the store
 	parts    *parts.Parts // of the store
@@ -128,15 +122,14 @@ func start(store *warmlog.Store, o Options) (*Node, error) {
 			o.Logger.Warn("this node still admits nodes without a secret: once all nodes have the new one in " +
 				"Options.OtherSecrets, move it to Options.Secret")
 		}
-		if n.listener, err = network.Of(&o).Listen(o.Listen); err != nil {
+		if n.listener, err = o.Network.Listen(o.Listen); err != nil {
 			n.stop()
 			return nil, err
 		}
 	}
 	n.warnOfLoopback(append([]string{o.Address}, o.Replicas...)...)
-	if lease, ok := o.Lease.(voting.Viewer); ok {
-		voting.Of(lease).Attach(o.Name)
-		n.warnOfLoopback(voting.Of(lease).Addresses()...)
+	if lease, ok := o.Lease.(VotingLease); ok {
+		n.warnOfLoopback(lease.Attach(o.Name)...)
 	}
 	n.driver.init(n)
 	n.master.attach()
@@ -148,10 +141,7 @@ func start(store *warmlog.Store, o Options) (*Node, error) {
 	n.observeLosses()
 	n.done.Go(n.watchFaults)
 	n.done.Go(n.seekFormerMaster)
-	saved := state.get()
-	n.parts.Identity = parts.Identity{FormerNames: saved.FormerNames()}
-	n.parts.NameOfNode = n.nameOf
-	n.parts.AwaitCopies = n.master.awaitCopies
+	n.parts.Replication = part{n}
 	if n.listener != nil {
 		n.done.Go(n.accept)
 	}
@@ -283,18 +273,10 @@ func (n *Node) IsMaster() bool { return n.leading.Load() }
 // of ctx, or [ErrClosed]. After a timeout, [Status].State says what the node waits for.
 func (n *Node) Ready(ctx context.Context) error { return n.wait(ctx, n.master.open.Load) }
 
-// AcceptedFrom returns the physical offset from which on this master has accepted messages, since it is ready.
-func (n *Node) AcceptedFrom() int64 { return n.master.from.Load() }
-
 // WaitForSlaves waits until the master accepts messages and at least Options.Acks slaves follow closely. The
 // error is that of ctx, or [ErrClosed]. After a timeout, [Status].State says what the node waits for.
 func (n *Node) WaitForSlaves(ctx context.Context) error {
 	return n.wait(ctx, func() bool { return n.master.open.Load() && n.master.admit() == nil })
-}
-
-// WaitSuperseded waits until the node is no longer a master that accepts messages. The error is that of ctx.
-func (n *Node) WaitSuperseded(ctx context.Context) error {
-	return n.master.closed.Wait(ctx, func() bool { return !n.master.open.Load() })
 }
 
 // wait waits for a condition. If the node is closed before, the error is ErrClosed.

@@ -37,7 +37,7 @@ func (s *server) answerNumbering(b []byte) error {
 		return err
 	}
 	if s.proof.Load() == nil || s.numbered {
-		return fmt.Errorf("%w: a request for the numbering outside the handshake", ErrWire)
+		return fmt.Errorf("%w: a request for the numbering outside the handshake", errWire)
 	}
 	s.numbered = true
 	s.link.work.Go(func() { // the receiving goroutine must notice if the other node falls silent
@@ -99,11 +99,11 @@ func (c *copier) receiveNumbering(ctx context.Context, b []byte) error {
 	}
 	got := c.numbering
 	if got == nil || got.isComplete {
-		return fmt.Errorf("%w: a numbering without a request", ErrWire)
+		return fmt.Errorf("%w: a numbering without a request", errWire)
 	}
 	for _, row := range frame.Queues {
 		if got.bytes += len(row.Topic) + numberingRowSize; got.bytes > maxNumbering {
-			return fmt.Errorf("%w: the numbering has more than %d bytes", ErrWire, maxNumbering)
+			return fmt.Errorf("%w: the numbering has more than %d bytes", errWire, maxNumbering)
 		}
 	}
 	got.queues = append(got.queues, frame.Queues...)

@@ -104,7 +104,7 @@ func TestMasterSendsNoNumberingBeforeItsWelcome(t *testing.T) {
 		h := hello{versions: spoken, abilities: allAbilities, Cluster: "default", Name: "slave"}
 		storetest.Must(t, l.sendJSON(kindHello, h))
 		storetest.Must(t, l.sendJSON(kindNumbering, numbering{}))
-		if err := waitfor.Receive(t, "the end of the connection", result); !errors.Is(err, ErrWire) {
+		if err := waitfor.Receive(t, "the end of the connection", result); !errors.Is(err, errWire) {
 			t.Error(err)
 		}
 	})

@@ -16,7 +16,7 @@ import (
 
 func wantTooOld(t *testing.T, err error) {
 	t.Helper()
-	if !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), core.ErrTooOld.Error()) {
+	if !errors.Is(err, errRefused) || !strings.Contains(err.Error(), core.ErrTooOld.Error()) {
 		t.Fatalf("got %v, want the refusal of a node that is too old", err)
 	}
 }

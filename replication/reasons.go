@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/warmlog/warmlog/internal/node/voting"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
@@ -52,8 +51,8 @@ func (c *leaseClient) whyUnread() error {
 
 // obstacle returns why a read of the lease still runs. It fails only after a TTL, and a caller may give up earlier.
 func (c *leaseClient) obstacle() error {
-	if lease, ok := c.n.o.Lease.(voting.Viewer); ok {
-		return voting.Of(lease).Obstacle()
+	if lease, ok := c.n.o.Lease.(VotingLease); ok {
+		return lease.Obstacle()
 	}
 	if failure := c.unreadable.Load(); failure != nil {
 		return *failure

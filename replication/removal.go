@@ -71,7 +71,7 @@ func (m *master) forget(name string) bool {
 // checkRemovals returns an error if another node lists too many removals, or leaves no room for later ones.
 func checkRemovals(r *core.Removals) error {
 	if len(r.Nodes) > maxListed || max(r.Term, r.Changes) > maxVersion {
-		return fmt.Errorf("%w: %d removed nodes, change %d of term %d", ErrWire, len(r.Nodes), r.Changes, r.Term)
+		return fmt.Errorf("%w: %d removed nodes, change %d of term %d", errWire, len(r.Nodes), r.Changes, r.Term)
 	}
 	return nil
 }

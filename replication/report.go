@@ -44,7 +44,7 @@ func (n *Node) askOnce(ctx context.Context, address string) (report core.Report,
 		case !w.KnowsArchives && n.oldPeers.has(w.Name):
 			return refusedHere(core.ErrTooOld)
 		case w.Report == nil:
-			return fmt.Errorf("%w: a welcome without a report", ErrWire)
+			return fmt.Errorf("%w: a welcome without a report", errWire)
 		}
 		theirs, err := l.reportIn(w.Report)
 		report = *theirs
@@ -67,7 +67,7 @@ func (l *link) expectWelcome() (welcome, error) {
 		case k == kindRefuse:
 			return welcome{}, l.refusal(b)
 		case k != kindWait:
-			return welcome{}, fmt.Errorf("%w: kind %d instead of %d", ErrWire, k, kindWelcome)
+			return welcome{}, fmt.Errorf("%w: kind %d instead of %d", errWire, k, kindWelcome)
 		}
 	}
 }
@@ -98,11 +98,11 @@ func (s *server) report() (core.Report, error) {
 func checkReport(r *core.Report) error {
 	switch {
 	case r.Role > core.Leader || r.Evidence > core.Current:
-		return fmt.Errorf("%w: a report with the role %d and the evidence %d", ErrWire, r.Role, r.Evidence)
+		return fmt.Errorf("%w: a report with the role %d and the evidence %d", errWire, r.Role, r.Evidence)
 	case len(r.Aliases) > core.MaxAliases:
-		return fmt.Errorf("%w: a report with %d former names", ErrWire, len(r.Aliases))
+		return fmt.Errorf("%w: a report with %d former names", errWire, len(r.Aliases))
 	case len(r.Member.Name) > maxName || len(r.Master) > maxName:
-		return fmt.Errorf("%w: a report with a name or address of more than %d bytes", ErrWire, maxName)
+		return fmt.Errorf("%w: a report with a name or address of more than %d bytes", errWire, maxName)
 	}
 	return cmp.Or(checkTerms(r.Log.Epochs, r.Term), checkSlaves(r.Slaves), checkRemovals(&r.Removals))
 }
@@ -111,7 +111,7 @@ func checkReport(r *core.Report) error {
 func checkTerms(es epochs, t core.Term) error {
 	const maxNumber = 1 << 62
 	if number := max(es.Last().Number, t.Number); number > maxNumber || len(t.Owner) > maxName {
-		return fmt.Errorf("%w: epoch or term %d of %.50q exceeds the limits", ErrWire, number, t.Owner)
+		return fmt.Errorf("%w: epoch or term %d of %.50q exceeds the limits", errWire, number, t.Owner)
 	}
 	return nil
 }

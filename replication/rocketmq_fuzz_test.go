@@ -101,7 +101,7 @@ func FuzzRocketMQMaster(f *testing.F) {
 		if !bytes.Equal(got, want) || invalid != (err != nil) {
 			t.Fatalf("%d bytes of the log, %v; want %d, invalid: %v", len(got), err, len(want), invalid)
 		}
-		if err != nil && !errors.Is(err, ErrWire) && !errors.Is(err, errSegmentSize) {
+		if err != nil && !errors.Is(err, errWire) && !errors.Is(err, errSegmentSize) {
 			t.Fatal(err)
 		}
 	})

@@ -29,7 +29,7 @@ func (n *Node) serveRocketMQ(ctx context.Context, l *link) (err error) {
 	from, err := n.placeRocketMQ(p, at)
 	if err != nil {
 		n.counters.refused.Add(1)
-		return fmt.Errorf("%w: %w", ErrRefused, err)
+		return fmt.Errorf("%w: %w", errRefused, err)
 	}
 	n.connections.move(l.conn, ofRocketMQ)
 	p.sent.Store(from)
@@ -87,7 +87,7 @@ func receiveReports(l *link) error {
 			return err
 		}
 		if sent := l.peer.sent.Load(); at < 0 || at > sent {
-			return fmt.Errorf("%w: the slave reports the offset %d, but was sent the log up to %d", ErrWire, at, sent)
+			return fmt.Errorf("%w: the slave reports the offset %d, but was sent the log up to %d", errWire, at, sent)
 		}
 		l.peer.written.Store(at)
 	}

@@ -150,7 +150,7 @@ func (n *Node) compareEnd(ctx context.Context, p *peer, end int64) error {
 		theirs = s.log[:min(int64(len(s.log)), end-from)]
 		return err
 	})
-	if err != nil && !errors.Is(err, ErrWire) && !errors.Is(err, errSegmentSize) {
+	if err != nil && !errors.Is(err, errWire) && !errors.Is(err, errSegmentSize) {
 		n.o.Logger.Warn("comparing the end of the log with the master's failed; following without it", "error", err)
 		return ctx.Err()
 	}
@@ -163,10 +163,10 @@ func (n *Node) compareEnd(ctx context.Context, p *peer, end int64) error {
 	}
 	switch to := from + int64(len(theirs)); {
 	case !bytes.Equal(ours, theirs) && !n.repairs.store.Explains(ctx, from, theirs):
-		return fmt.Errorf("%w before %d, the end of this node's: %s", ErrDiverged, end, core.KeepBoth)
+		return fmt.Errorf("%w before %d, the end of this node's: %s", errDiverged, end, core.KeepBoth)
 	case to < end:
 		return fmt.Errorf("%w: this node's ends at %d, and the master sends nothing from %d on, "+
-			"because its log is shorter or it has deleted this part: %s", ErrDiverged, end, to, core.KeepBoth)
+			"because its log is shorter or it has deleted this part: %s", errDiverged, end, to, core.KeepBoth)
 	}
 	return nil
 }

@@ -28,7 +28,7 @@ type bodyReader struct {
 	heartbeats int // since the last body
 }
 
-// append reads b, the next bytes of the stream, and appends their part of the log to log. Errors wrap [ErrWire] or
+// append reads b, the next bytes of the stream, and appends their part of the log to log. Errors wrap errWire or
 // errSegmentSize; the body of an invalid head is not appended.
 func (r *bodyReader) append(log, b []byte) ([]byte, error) {
 	for len(b) > 0 {
@@ -58,9 +58,9 @@ func (r *bodyReader) append(log, b []byte) ([]byte, error) {
 func (r *bodyReader) readHead(off int64, n int32) error {
 	switch {
 	case off < 0 || n < 0 || n > maxRocketBody:
-		return fmt.Errorf("%w: body of %d bytes at the physical offset %d", ErrWire, n, off)
+		return fmt.Errorf("%w: body of %d bytes at the physical offset %d", errWire, n, off)
 	case r.next != 0 && off != r.next:
-		return fmt.Errorf("%w: body at the physical offset %d instead of %d", ErrWire, off, r.next)
+		return fmt.Errorf("%w: body at the physical offset %d instead of %d", errWire, off, r.next)
 	case n == 0:
 		r.heartbeats++
 		return nil

@@ -88,7 +88,7 @@ func TestSecretMatchesWithAndWithoutAMark(t *testing.T) {
 	} {
 		n := startNode(t, openEmpty(t), Options{Security: Security{Secret: []byte(own)}})
 		for _, other := range []string{plainSecret, markedSecret, wideSecret, "\ufeff", "", "\ufeffanother secret"} {
-			want := ErrRefused
+			want := errRefused
 			if slices.Contains(matches, other) {
 				want = nil
 			}

@@ -155,7 +155,7 @@ func (n *Node) refuse(l *link, reason error) error {
 		r = &refusal{Reason: reason.Error()}
 	}
 	_ = l.sendJSON(kindRefuse, r) // the connection may be closed
-	return fmt.Errorf("%v: %w", ErrRefused, r)
+	return fmt.Errorf("%v: %w", errRefused, r)
 }
 
 // serveSlave serves a slave until the connection or ctx ends.

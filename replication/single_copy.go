@@ -3,8 +3,6 @@ package replication
 import (
 	"fmt"
 	"slices"
-
-	"github.com/warmlog/warmlog/internal/node/voting"
 )
 
 // singleCopy returns an error if this master acknowledges messages that no slave gets, although it is not alone.
@@ -41,6 +39,8 @@ func (m *master) hasOtherNodes() bool {
 	if view.KnowsOthers {
 		return true
 	}
-	lease, ok := m.n.o.Lease.(voting.Viewer)
-	return ok && voting.Of(lease).HaveOtherNodes(view.report.Removals.Labels())
+	removed := view.report.Removals.Labels()
+	return slices.ContainsFunc(m.n.Voters(), func(v Voter) bool {
+		return v.Node != "" && v.Node != m.n.o.Name && !slices.Contains(removed, v.Node)
+	})
 }

@@ -1,8 +1,12 @@
 package replication_test
 
 import (
+	"slices"
 	"testing"
 	"time"
+
+	"github.com/warmlog/warmlog/internal/testing/memlease"
+	"github.com/warmlog/warmlog/replication"
 )
 
 func TestSingleCopiesAreAFaultUntilASlaveReturnsOrIsRemoved(t *testing.T) {
@@ -41,6 +45,34 @@ func TestSingleCopiesAreAFaultUntilASlaveReturnsOrIsRemoved(t *testing.T) {
 			time.Sleep(longWait)
 			m.wantNoFault("single-copy")
 			m.awaitReadiness()
+		}))
+	}
+}
+
+// votingLease has fixed voters.
+type votingLease struct {
+	replication.Lease
+	voters []replication.Voter
+}
+
+func (votingLease) Attach(string) []string             { return nil }
+func (l votingLease) KnownVoters() []replication.Voter { return l.voters }
+func (votingLease) Obstacle() error                    { return nil }
+
+// The other node has never reached the master.
+func TestVoterBesideAnotherNodeMakesSingleCopiesAFault(t *testing.T) {
+	for name, other := range map[string]replication.Voter{"node": {Node: "b"}, "arbiter": {Arbiter: true}} {
+		t.Run(name, inBubble(func(t *testing.T) {
+			lease := memlease.NewServer().Client(time.Hour)
+			t.Cleanup(lease.Close)
+			o := masterOptions(replication.Options{Init: true})
+			o.Lease = votingLease{lease, []replication.Voter{{Node: o.Name}, other}}
+			master := start(t, t.TempDir(), o)
+			time.Sleep(longWait)
+			faults := master.node.Status().Faults
+			if slices.ContainsFunc(faults, func(f replication.Fault) bool { return f.Name == "single-copy" }) == other.Arbiter {
+				t.Errorf("the faults are %v", faults)
+			}
 		}))
 	}
 }

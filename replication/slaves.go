@@ -23,7 +23,7 @@ const maxListed = 4096
 // checkSlaves returns an error if another node lists too many slaves.
 func checkSlaves(all map[string]string) error {
 	if len(all) > maxListed {
-		return fmt.Errorf("%w: a list of %d slaves", ErrWire, len(all))
+		return fmt.Errorf("%w: a list of %d slaves", errWire, len(all))
 	}
 	return nil
 }
@@ -32,7 +32,7 @@ func checkSlaves(all map[string]string) error {
 func (n *Node) saveSlaves(d Document) error {
 	var all map[string]string
 	if err := json.Unmarshal(d.Data, &all); err != nil {
-		return fmt.Errorf("%w: document %s: %w", ErrWire, d.Name, err)
+		return fmt.Errorf("%w: document %s: %w", errWire, d.Name, err)
 	}
 	if err := checkSlaves(all); err != nil {
 		return fmt.Errorf("document %s: %w", d.Name, err)

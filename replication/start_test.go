@@ -37,7 +37,7 @@ func waitsForReplica(t *testing.T, master *end) {
 func startsAt(t *testing.T, master *end, want int64) {
 	t.Helper()
 	awaitReady(t, master)
-	if got := master.node.AcceptedFrom(); got != want {
+	if got := master.node.Part().AcceptedFrom(); got != want {
 		t.Fatalf("the master continues at %d instead of %d", got, want)
 	}
 }

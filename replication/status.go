@@ -59,7 +59,7 @@ type Status struct {
 // Counters count events since the start of the node.
 type Counters struct {
 	Refused int64 `json:"refused"` // refused connections
-	Broken  int64 `json:"broken"`  // connections that ended with an [ErrWire]
+	Broken  int64 `json:"broken"`  // connections that ended with an errWire
 	Late    int64 `json:"late"`    // appends that ended with [ErrNotHeld]
 	// Repaired counts the corrupt parts of the log that were replaced by the bytes of a replica, since the store was
 	// opened.

@@ -124,14 +124,14 @@ func (s *server) receive() error {
 			want := s.proof.Load()
 			if want == nil || !hmac.Equal(b, *want) {
 				return fmt.Errorf("%w: the node cannot prove that it has the log before the offset where it continues",
-					ErrDiverged)
+					errDiverged)
 			}
 			s.proven = true
 		case kindAck:
 			a, err := decodeAck(b)
 			if sent := s.peer.sent.Load(); err == nil && (!s.proven || a.written > sent) {
 				err = fmt.Errorf("%w: the node acknowledges the log up to %d, and was sent it up to %d",
-					ErrWire, a.written, sent)
+					errWire, a.written, sent)
 			}
 			if err != nil {
 				return err
@@ -148,7 +148,7 @@ func (s *server) receive() error {
 			}
 		case kindFetch, kindBytes:
 			if !s.proven {
-				return fmt.Errorf("%w: kind %d before the proof", ErrWire, k)
+				return fmt.Errorf("%w: kind %d before the proof", errWire, k)
 			}
 			if err := s.donor.receive(k, b); err != nil {
 				return err
@@ -161,7 +161,7 @@ func (s *server) receive() error {
 		case kindRefuse:
 			return s.link.refusal(b)
 		default:
-			return fmt.Errorf("%w: kind %d from a slave", ErrWire, k)
+			return fmt.Errorf("%w: kind %d from a slave", errWire, k)
 		}
 	}
 }

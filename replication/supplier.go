@@ -62,7 +62,7 @@ func (n *Node) serveSupplier(l *link, them *hello) error {
 	defer t.supplier.CompareAndSwap(s, nil)
 	l.beatWithin(them.DeadAfter)
 	err = l.duplex(t.ctx, s.receive, s.send)
-	if errors.Is(err, ErrWire) {
+	if errors.Is(err, errWire) {
 		return err
 	}
 	return nil // the slave logs other failures, unless its first connection has ended, too
@@ -135,7 +135,7 @@ func (s *supplier) receive() error {
 		}
 		results := s.take(head.ID)
 		if results == nil || head.Size < 0 || head.Size > s.maxSize {
-			return fmt.Errorf("%w: an answer of %d bytes to request %d", ErrWire, head.Size, head.ID)
+			return fmt.Errorf("%w: an answer of %d bytes to request %d", errWire, head.Size, head.ID)
 		}
 		result := supplied{answer: remote.Answer{First: head.First, Next: head.Next, Corrupt: head.Corrupt}}
 		if result.answer.Records, err = s.receiveRecords(head.Size); err != nil {
@@ -158,7 +158,7 @@ func (s *supplier) receiveRecords(size int64) ([]byte, error) {
 			return nil, err
 		}
 		if int64(len(records)+len(b)) > size {
-			return nil, fmt.Errorf("%w: more than %d bytes of records", ErrWire, size)
+			return nil, fmt.Errorf("%w: more than %d bytes of records", errWire, size)
 		}
 		records = append(records, b...)
 	}
@@ -173,7 +173,7 @@ func (s *supplier) next(want kind) ([]byte, error) {
 		case err != nil || k == want:
 			return b, err
 		case k != kindWait:
-			return nil, fmt.Errorf("%w: kind %d instead of %d", ErrWire, k, want)
+			return nil, fmt.Errorf("%w: kind %d instead of %d", errWire, k, want)
 		}
 	}
 }

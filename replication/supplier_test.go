@@ -76,7 +76,7 @@ func TestInvalidAnswerEndsTheConnectionForFetches(t *testing.T) {
 		storetest.Must(t, l.conn.SetWriteDeadline(time.Now().Add(waitfor.Limit)))
 		storetest.Must(t, l.sendJSON(kindReadHead, head))
 		_ = l.send(seal(make([]byte, headSize+4), kindReadPart)) // the master may have closed the connection
-		if err := waitfor.Receive(t, "the end of the connection", result); !errors.Is(err, ErrWire) {
+		if err := waitfor.Receive(t, "the end of the connection", result); !errors.Is(err, errWire) {
 			t.Errorf("the connection ends with %v", err)
 		}
 		if waitfor.Receive(t, "the end of the fetch", fetched) == nil {

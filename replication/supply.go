@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/base/backoff"
 	"github.com/warmlog/warmlog/internal/files/remote"
 )
 
@@ -124,13 +125,14 @@ func (s *supplies) stop() {
 // supplyMaster answers the requests of the master at an address, until ctx ends.
 func (n *Node) supplyMaster(ctx context.Context, address, ticket string) {
 	var logged causes
-	for wait := minRetry; ; wait = min(2*wait, refusedRetry) {
+	var pauses backoff.Backoff
+	for {
 		began := time.Now()
 		err := n.connect(ctx, address, func(ctx context.Context, l *link) error { return n.supply(ctx, l, ticket) })
 		if time.Since(began) >= time.Second {
-			wait = minRetry
+			pauses.Reset()
 		}
-		if sleep(ctx, wait); ctx.Err() != nil { // usually the first connection ends, too
+		if sleep(ctx, pauses.Next(minRetry, refusedRetry)); ctx.Err() != nil { // usually the first connection ends, too
 			return
 		}
 		if logged.isNew(err) {
@@ -184,7 +186,7 @@ func (s *supplying) receive() error {
 		case k == kindRefuse:
 			return s.link.refusal(b)
 		case k != kindRead:
-			return fmt.Errorf("%w: kind %d instead of a request for records", ErrWire, k)
+			return fmt.Errorf("%w: kind %d instead of a request for records", errWire, k)
 		}
 		r, err := decode[read](k, b)
 		if err != nil {
@@ -193,7 +195,7 @@ func (s *supplying) receive() error {
 		select {
 		case s.reads <- r:
 		default:
-			return fmt.Errorf("%w: more than %d requests for records", ErrWire, maxReads)
+			return fmt.Errorf("%w: more than %d requests for records", errWire, maxReads)
 		}
 	}
 }

@@ -78,7 +78,7 @@ func (s *server) sendTombstones(w *welcome) error {
 // receive adds the tombstones of a frame that precedes the welcome.
 func (t *tombstones) receive(b []byte) error {
 	if t.bytes += len(b); t.bytes > maxTombstones {
-		return fmt.Errorf("%w: the tombstones have more than %d bytes", ErrWire, maxTombstones)
+		return fmt.Errorf("%w: the tombstones have more than %d bytes", errWire, maxTombstones)
 	}
 	part, err := decode[[]warmlog.Deletion](kindDeletions, b)
 	t.list = append(t.list, part...)

@@ -24,7 +24,7 @@ func TestMasterWelcomesTheHelloOfRelease07(t *testing.T) {
 
 func wantBothVersions(t *testing.T, err error, other string) {
 	t.Helper()
-	if !errors.Is(err, ErrRefused) {
+	if !errors.Is(err, errRefused) {
 		t.Fatalf("got %v, want a refusal", err)
 	}
 	if text := err.Error(); !strings.Contains(text, other) || !strings.Contains(text, spoken.String()) {

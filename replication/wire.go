@@ -90,7 +90,7 @@ type frames struct {
 }
 
 // next returns the content of the next frame. It is valid until the next call. If the frame is invalid, the error wraps
-// [ErrWire].
+// errWire.
 func (f *frames) next() (kind, []byte, error) {
 	if usual := min(headSize+f.max, logFrameSize); cap(f.buf) < usual {
 		f.buf = make([]byte, usual)
@@ -102,7 +102,7 @@ func (f *frames) next() (kind, []byte, error) {
 	n := int(binary.BigEndian.Uint32(head[8:]))
 	k := kind(head[12])
 	if n > f.max || k == 0 || k >= kindEnd || head[13]|head[14]|head[15] != 0 {
-		return 0, nil, fmt.Errorf("%w: kind %d, %d bytes", ErrWire, k, n)
+		return 0, nil, fmt.Errorf("%w: kind %d, %d bytes", errWire, k, n)
 	}
 	// The buffer grows with the received bytes: the length alone must not reserve memory.
 	for have := headSize; have < headSize+n; {
@@ -121,7 +121,7 @@ func (f *frames) next() (kind, []byte, error) {
 	}
 	b := f.buf[:headSize+n]
 	if want := binary.BigEndian.Uint64(b); xxhash.Sum64(b[hashBytes:]) != want {
-		return 0, nil, fmt.Errorf("%w: wrong checksum: kind %d, %d bytes", ErrWire, k, n)
+		return 0, nil, fmt.Errorf("%w: wrong checksum: kind %d, %d bytes", errWire, k, n)
 	}
 	return k, b[headSize:], nil
 }
@@ -129,7 +129,7 @@ func (f *frames) next() (kind, []byte, error) {
 // decode decodes the JSON value of a frame.
 func decode[T any](k kind, b []byte) (v T, err error) {
 	if err := json.Unmarshal(b, &v); err != nil {
-		return v, fmt.Errorf("%w: kind %d: %w", ErrWire, k, err)
+		return v, fmt.Errorf("%w: kind %d: %w", errWire, k, err)
 	}
 	return v, nil
 }
@@ -149,12 +149,12 @@ func (h logHead) put(b []byte) {
 
 func decodeLog(b []byte) (logHead, []byte, error) {
 	if len(b) < logHeadSize {
-		return logHead{}, nil, fmt.Errorf("%w: %d bytes of the log", ErrWire, len(b))
+		return logHead{}, nil, fmt.Errorf("%w: %d bytes of the log", errWire, len(b))
 	}
 	at := func(i int) int64 { return int64(binary.BigEndian.Uint64(b[i:])) }
 	h := logHead{at(0), at(8), at(16)}
 	if h.off < 0 || h.visible < 0 || h.off > h.off+int64(len(b)) {
-		return h, nil, fmt.Errorf("%w: physical offset %d, high watermark %d", ErrWire, h.off, h.visible)
+		return h, nil, fmt.Errorf("%w: physical offset %d, high watermark %d", errWire, h.off, h.visible)
 	}
 	return h, b[logHeadSize:], nil
 }
@@ -171,11 +171,11 @@ func (a ack) frame() []byte {
 
 func decodeAck(b []byte) (a ack, err error) {
 	if len(b) != ackSize {
-		return a, fmt.Errorf("%w: an acknowledgement of %d bytes", ErrWire, len(b))
+		return a, fmt.Errorf("%w: an acknowledgement of %d bytes", errWire, len(b))
 	}
 	a = ack{int64(binary.BigEndian.Uint64(b)), int64(binary.BigEndian.Uint64(b[8:])), int64(binary.BigEndian.Uint64(b[16:]))}
 	if a.flushed < 0 || a.written < a.flushed {
-		return a, fmt.Errorf("%w: log written up to %d, flushed up to %d", ErrWire, a.written, a.flushed)
+		return a, fmt.Errorf("%w: log written up to %d, flushed up to %d", errWire, a.written, a.flushed)
 	}
 	return a, nil
 }

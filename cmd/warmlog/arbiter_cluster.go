@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/base/wake"
-	"github.com/warmlog/warmlog/internal/node/voting"
+	"github.com/warmlog/warmlog/internal/node/clustername"
 	"github.com/warmlog/warmlog/replication/raftlease"
 )
 
@@ -44,7 +44,7 @@ func (v *arbiterVoter) open(ctx context.Context) error {
 	}
 	first := err
 	if v.user.cluster == defaultCluster {
-		v.user.cluster = voting.EmbeddedCluster
+		v.user.cluster = clustername.Embedded
 	} else {
 		v.user.cluster = defaultCluster
 	}
@@ -61,7 +61,7 @@ func (v *arbiterVoter) adoptCluster(ctx context.Context) error {
 		return nil
 	}
 	var name string
-	name, v.isFinal = voting.Of(v.lease.Load()).FindCluster(ctx)
+	name, v.isFinal = v.lease.Load().FindCluster(ctx)
 	if name == v.user.cluster || ctx.Err() != nil {
 		return nil
 	}

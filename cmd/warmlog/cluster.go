@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/warmlog/warmlog/internal/node/voting"
+	"github.com/warmlog/warmlog/internal/node/clustername"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -115,7 +115,7 @@ func (a *app) runCluster(ctx context.Context, f *groupFlags) error {
 	}
 	// etcd answers for any name, so only its keys show which default is in use. The user may lack access to the second.
 	if len(c.InSync) == 0 && f.lease.voters == nil && !f.changed("cluster") {
-		user.cluster = voting.EmbeddedCluster
+		user.cluster = clustername.Embedded
 		if other, err := f.lease.read(ctx, user); err == nil && len(other.InSync) > 0 {
 			name, c = user.cluster, other
 		}

@@ -16,7 +16,7 @@ import (
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/broker/typed"
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/internal/node/voting"
+	"github.com/warmlog/warmlog/internal/node/clustername"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/replication/etcdlease"
 	"github.com/warmlog/warmlog/replication/raftlease"
@@ -27,7 +27,7 @@ const (
 	etcdScheme = "etcd://"
 
 	// defaultCluster is the name of the lease of brokers without --cluster and --broker-name.
-	defaultCluster = voting.BrokerCluster
+	defaultCluster = clustername.Broker
 
 	// The shortest leases that the packages accept.
 	minRaftTTL = time.Second
@@ -285,6 +285,6 @@ func (f *groupFlags) findUser(ctx context.Context) (leaseUser, error) {
 	if err != nil {
 		return user, err
 	}
-	user.cluster, _ = voting.Of(lease).FindCluster(ctx)
+	user.cluster, _ = lease.FindCluster(ctx)
 	return user, lease.Close()
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/internal/base/private"
+	"github.com/warmlog/warmlog/internal/store/parts"
 )
 
 // servingJSON is the output of serve with --json. It is printed once the broker accepts clients.
@@ -132,7 +133,7 @@ func (a *app) runServe(ctx context.Context, f *serveFlags) error {
 	if err != nil {
 		return err
 	}
-	private.Of(b.Node()).WarnOfLoopback(f.lease.endpoints...)
+	parts.Of(b.Store()).Replication.WarnOfLoopback(f.lease.endpoints...)
 	retentionOff := retentionNotice(b.Store(), isKept)
 	o.Logger.Info(describeRetention(b.Store().Retention()))
 	if o.Store.Archive.Bucket != nil {
@@ -161,7 +162,7 @@ func (a *app) runServe(ctx context.Context, f *serveFlags) error {
 	a.flush()
 	ctx = running
 	<-ctx.Done()
-	s.awaitSuccessor(context.WithoutCancel(ctx), b.Node())
+	s.awaitSuccessor(context.WithoutCancel(ctx), b.Store())
 	f.drain.run(context.WithoutCancel(ctx), b, o.Logger)
 	return s.run(ctx, closeBroker)
 }

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/warmlog/warmlog/internal/base/private"
-	"github.com/warmlog/warmlog/replication"
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 )
 
 const (
@@ -43,10 +43,10 @@ func (a *app) newShutdown(grace time.Duration, step string) *shutdown {
 func (s *shutdown) waiting(step string) { s.step.Store(step) }
 
 // awaitSuccessor lets a master wait for a slave that is catching up. It keeps enough of the grace to close the store.
-func (s *shutdown) awaitSuccessor(ctx context.Context, n *replication.Node) {
+func (s *shutdown) awaitSuccessor(ctx context.Context, store *warmlog.Store) {
 	ctx, cancel := context.WithTimeout(ctx, s.grace-min(s.grace/2, closeReserve))
 	defer cancel()
-	s.spent = private.Of(n).BeginStop(ctx)
+	s.spent = parts.Of(store).Replication.BeginStop(ctx)
 }
 
 // run calls do. Once ctx has ended, do has the grace period to return; after that it is abandoned, and the store is

@@ -17,8 +17,6 @@ import (
 // called concurrently. Those of [replication.Lease] repeat a request until the voters have answered, for the duration
 // of a TTL at most.
 type Lease struct {
-	votingAccess
-
 	o     Options
 	book  book
 	voter *voter // nil: this process has none
@@ -34,7 +32,7 @@ type Lease struct {
 	troubled time.Time // since when each call of Fault has found something; guarded by mu
 }
 
-var _ replication.Lease = (*Lease)(nil)
+var _ replication.VotingLease = (*Lease)(nil)
 
 // Open returns a Lease, and starts its voter. It does not wait for the other voters. An arbiter needs no further call.
 func Open(o Options) (*Lease, error) {
@@ -43,7 +41,6 @@ func Open(o Options) (*Lease, error) {
 		return nil, fmt.Errorf("raftlease: %w", err)
 	}
 	l := &Lease{o: o}
-	l.votingAccess = newInquiry(l)
 	if o.Listen != "" {
 		if l.voter, err = openVoter(&l.o, &l.book); err != nil {
 			return nil, fmt.Errorf("raftlease: %w", err)

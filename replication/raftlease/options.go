@@ -11,9 +11,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/node/network"
-	"github.com/warmlog/warmlog/internal/node/voting"
+	"github.com/warmlog/warmlog/internal/node/clustername"
 	"github.com/warmlog/warmlog/replication"
+	"github.com/warmlog/warmlog/replication/internal/network"
 	"github.com/warmlog/warmlog/replication/internal/secret"
 )
 
@@ -46,15 +46,9 @@ type Options struct {
 
 	// Logger receives messages for the operator. By default nothing is logged.
 	Logger *slog.Logger
-
-	//lint:ignore U1000 package network uses it
-	networkChoice
+	// Network has the connections with voters; nil: TCP.
+	Network replication.Network
 }
-
-// networkChoice keeps the name of the embedded field unexported.
-//
-//lint:ignore U1000 package network uses it
-type networkChoice = network.Choice
 
 const (
 	defaultTTL = 4 * time.Second
@@ -111,9 +105,12 @@ func isPlain(text string) bool {
 // withDefaults returns a copy with the defaults filled in, or what is wrong.
 func (o Options) withDefaults() (Options, error) {
 	o.Voters = slices.Clone(o.Voters)
-	o.Cluster = cmp.Or(o.Cluster, voting.EmbeddedCluster)
+	o.Cluster = cmp.Or(o.Cluster, clustername.Embedded)
 	o.TTL = cmp.Or(o.TTL, defaultTTL)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	if o.Network == nil {
+		o.Network = network.TCP{}
+	}
 	if err := checkVoters(o.Voters); err != nil {
 		return o, fmt.Errorf("Options.Voters: %w", err)
 	}

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/node/voting"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
@@ -60,19 +59,23 @@ func TestVoterThatCannotVoteIsNotReady(t *testing.T) {
 
 func TestVotersTellNodesFromArbiters(t *testing.T) {
 	withGroup(t, 3, func(t *testing.T, r *rig) {
-		own := voting.Of(r.hosts[0].Lease)
-		want := func(what string, hasOthers bool, removed ...string) {
+		want := func(what string, nodes ...string) {
 			time.Sleep(2 * pollHold)
-			if own.HaveOtherNodes(removed) != hasOthers {
-				t.Errorf("%s: want %v", what, hasOthers)
+			all := r.hosts[0].KnownVoters()
+			if len(all) != len(nodes) {
+				t.Fatalf("%s: the voters are %+v", what, all)
+			}
+			for i, v := range all {
+				if v.Node != nodes[i] || v.Arbiter != (nodes[i] == "") {
+					t.Errorf("%s: voter %d is %+v", what, i, v)
+				}
 			}
 		}
-		own.Attach("a")
-		want("two arbiters", false)
-		voting.Of(r.hosts[1].Lease).Attach("b")
-		want("a second node", true)
+		r.hosts[0].Attach("a")
+		want("two arbiters", "a", "", "")
+		r.hosts[1].Attach("b")
+		want("a second node", "a", "b", "")
 		r.hosts[1].kill()
-		want("a dead node", true)
-		want("a removed node", false, "b")
+		want("a dead node", "a", "b", "")
 	})
 }

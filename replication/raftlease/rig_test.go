@@ -17,7 +17,6 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/warmlog/warmlog/internal/base/wake"
-	"github.com/warmlog/warmlog/internal/node/network"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/internal/testing/testproc"
@@ -115,7 +114,7 @@ func (h *host) options() Options {
 		o.Listen = h.address()
 	}
 	h.process = h.r.net.Process(h.ip)
-	network.Set(&o, h.process)
+	o.Network = h.process
 	return o
 }
 

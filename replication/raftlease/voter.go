@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/base/wake"
-	"github.com/warmlog/warmlog/internal/node/network"
 )
 
 // voter is the voter of this process. It compares its state with the cards of the others, and so founds, joins or
@@ -51,7 +50,7 @@ func openVoter(o *Options, b *book) (_ *voter, err error) {
 	}
 	v.members, v.storage.pace = v.storage.get().Members, v.pace
 	v.home = v.members[v.storage.get().ID].Address
-	if v.server.listener, err = network.Of(o).Listen(o.Listen); err != nil {
+	if v.server.listener, err = o.Network.Listen(o.Listen); err != nil {
 		return nil, errors.Join(err, v.storage.close(v.members))
 	}
 	v.ctx, v.cancel = context.WithCancel(context.Background())

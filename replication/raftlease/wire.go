@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/base/wake"
-	"github.com/warmlog/warmlog/internal/node/network"
 	"github.com/warmlog/warmlog/replication/internal/secret"
 )
 
@@ -169,7 +168,7 @@ func (r *response) err() error {
 func (o *Options) connect(ctx context.Context, address string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	plain, err := network.Of(o).Dial(ctx, address)
+	plain, err := o.Network.Dial(ctx, address)
 	if err != nil {
 		return nil, err
 	}

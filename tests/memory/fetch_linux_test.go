@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/warmlog/warmlog/internal/base/private"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/testport"
@@ -48,7 +48,7 @@ func withPair(t *testing.T, masterDir, slaveDir string, use func(master, slave *
 	waitfor.True(t, "the slave", func() bool {
 		status := master.Status()
 		hasAll := slave.Store().Stats().Dispatched >= status.Replication.Written
-		return hasAll && len(status.Others) > 0 && private.Of(master.Replication()).Supplier("slave") != nil
+		return hasAll && len(status.Others) > 0 && parts.Of(master.Store()).Replication.Supplier("slave") != nil
 	})
 	use(master, slave)
 }

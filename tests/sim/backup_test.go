@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/replication"
 )
 
 // takeBackup copies the store of a running node. The copy must have the messages that the node has shown before.
@@ -87,7 +86,7 @@ func (m *machine) hasForeignBackup() bool {
 		return false
 	}
 	s := m.serving.Status()
-	return s.Epoch == 0 && strings.Contains(s.Replication.State, replication.ErrDiverged.Error())
+	return s.Epoch == 0 && strings.Contains(s.Replication.State, "the logs differ")
 }
 
 // restoreBackup replaces the store of a machine by its last backup, or takes one.

@@ -20,7 +20,6 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/internal/node/network"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/memlease"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
@@ -127,7 +126,7 @@ func (p *process) options() node.Options {
 	if !r.isLone() {
 		ro.Listen, ro.Acks, ro.DeadAfter = p.address(), r.acks, r.deadAfter
 	}
-	network.Set(ro, p.network)
+	ro.Network = p.network
 	if r.hasLease() {
 		ro.Lease, ro.Init = p.lease, p.machine == first && r.lastEpoch == 0
 		if r.hasVoters {
@@ -151,7 +150,7 @@ func (p *process) options() node.Options {
 // on the real network, so it gets an empty one.
 func aloneWith(store warmlog.Options, logger *slog.Logger) node.Options {
 	o := node.Options{Store: store, Logger: logger}
-	network.Set(&o.Replication, memnet.New(latency).Process(netip.AddrFrom4([4]byte{10, 0, 2, 1})))
+	o.Replication.Network = memnet.New(latency).Process(netip.AddrFrom4([4]byte{10, 0, 2, 1}))
 	return o
 }
 

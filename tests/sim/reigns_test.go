@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/store/parts"
 )
@@ -52,7 +51,7 @@ type stage struct {
 // answerTime is the time that a client may take to note an answer, in which the log of the node can be truncated.
 const answerTime = 100 * time.Millisecond
 
-func (p *process) logHistory() positions.History { return private.Of(p.Replication()).History() }
+func (p *process) logHistory() positions.History { return parts.Of(p.Store()).Replication.History() }
 
 // logEnd returns the physical offset after the last record of the node.
 func (p *process) logEnd() int64 { return parts.Of(p.Store()).Appender.End() }
@@ -109,7 +108,7 @@ func (m *machine) observeRole() {
 		history := p.logHistory()
 		m.reign = &reign{
 			period: period{from: m.r.observed}, machine: m, history: history, intact: math.MaxInt64,
-			start: max(p.Replication().AcceptedFrom(), history.Last().Start), kept: math.MaxInt64,
+			start: max(parts.Of(p.Store()).Replication.AcceptedFrom(), history.Last().Start), kept: math.MaxInt64,
 		}
 		m.r.addReign(m.reign)
 	}

@@ -14,7 +14,6 @@ import (
 	"testing/fstest"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/node/network"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/replication/raftlease"
 )
@@ -37,7 +36,7 @@ func (p *process) openVoter() error {
 	for _, m := range p.r.machines {
 		o.Voters = append(o.Voters, address(m))
 	}
-	network.Set(&o, p.network)
+	o.Network = p.network
 	voter, err := raftlease.Open(o)
 	if err == nil {
 		p.voter = &checkedLease{voter, p}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/base/private"
 )
 
 // A broker knows the ages of its topics if two things hold:
@@ -42,7 +41,7 @@ func (l *Log) AgesDoubt(ctx context.Context) error {
 
 // outdated returns why the table of topics may not be current.
 func (l *Log) outdated() error {
-	if err := private.Of(l.o.Replication).Outdated(string(Topics)); err != nil {
+	if err := l.parts.Replication.Outdated(string(Topics)); err != nil {
 		return err
 	}
 	l.mu.Lock()
@@ -57,7 +56,7 @@ func (l *Log) outdated() error {
 // follows a master with a complete table.
 func (l *Log) hasNothingToLearn() bool {
 	if l.isMaster() {
-		return l.o.Replication.AcceptedFrom() == 0
+		return l.parts.Replication.AcceptedFrom() == 0
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -52,7 +52,7 @@ func (l *Log) judgeLocked(key Key, from origin) verdict {
 	if l.origins[key] == from {
 		return accepted
 	}
-	if end, ended := l.o.Replication.EpochEnd(from.Epoch); ended && from.End > end {
+	if end, ended := l.parts.Replication.EpochEnd(from.Epoch); ended && from.End > end {
 		return rejected
 	}
 	switch oldest, _ := l.store.Bounds(); {

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/progress"
@@ -156,7 +155,7 @@ func (c *Catalog) outdated() error {
 		if c.hasGoal = false; c.hidesChanges() {
 			return errors.New("the limits of topics may have changed: no slave has confirmed the end of the log")
 		}
-		return private.Of(c.replication).Outdated(Document)
+		return c.parts.Replication.Outdated(Document)
 	}
 	master := c.replication.Others(nil)
 	if len(master) == 0 || !master[0].Connected || master[0].Written < 0 {

@@ -73,7 +73,7 @@ func (n *Node) OffsetsUnshared() bool { return n.unshared.Load() }
 func (n *Node) shareOffsets() {
 	n.shareMu.Lock()
 	defer n.shareMu.Unlock()
-	err := n.replication.ShareDocument(replication.Document{Name: n.offsetsDocument(), Data: n.offsets.Encode()})
+	err := parts.Of(n.store).Replication.ShareDocument(n.offsetsDocument(), n.offsets.Encode())
 	if failedBefore := n.unshared.Swap(err != nil); err != nil && !failedBefore {
 		n.options.Logger.Error("the offsets are not sent to the other nodes, so a fail-over repeats messages",
 			"error", err)
@@ -93,7 +93,7 @@ func (n *Node) deliverAll(limit time.Duration) {
 	end, err := p.StopAppends(ctx)
 	n.deliverOffsets(ctx)
 	if err == nil {
-		err = p.AwaitCopies(ctx, end)
+		err = p.Replication.AwaitCopies(ctx, end)
 	}
 	if err != nil {
 		n.options.Logger.Warn("a slave has not confirmed the end of the log", "error", err)

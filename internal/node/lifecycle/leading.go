@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/replication"
@@ -44,7 +43,7 @@ func (n *Node) notReady(err error) error {
 	if errors.Is(err, replication.ErrClosed) {
 		return warmlog.ErrClosed
 	}
-	return wake.Explain(err, "the node accepts no messages: "+private.Of(n.replication).WhyNotAccepting())
+	return wake.Explain(err, "the node accepts no messages: "+parts.Of(n.store).Replication.WhyNotAccepting())
 }
 
 // Promote makes a slave the master, and tells the other nodes: see [replication.Node.Promote].
@@ -87,7 +86,7 @@ func (n *Node) leadLoop() {
 		n.offsets.Prepare(n.collectOffsets)
 		n.watching.Request()
 		n.catalog.Lead()
-		_ = n.replication.WaitSuperseded(n.ctx) // fails if the node closes
+		_ = parts.Of(n.store).Replication.WaitSuperseded(n.ctx) // fails if the node closes
 		n.watching.Request()
 	}
 }

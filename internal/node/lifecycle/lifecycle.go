@@ -21,7 +21,6 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/internal/node/offsets"
@@ -204,7 +203,7 @@ func (n *Node) Close() error {
 }
 
 func (n *Node) close() error {
-	waited := private.Of(n.replication).BeginClose()
+	waited := parts.Of(n.store).Replication.BeginClose()
 	n.stop() // before the delivery: no commit succeeds from here on
 	n.deliverAll(max(deliveryTimeout-waited, minDelivery))
 	replicationErr := n.replication.Close()

@@ -7,7 +7,6 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/rewinds"
@@ -62,26 +61,22 @@ type Log interface {
 
 // replicated is the part of a Log that replication.Node provides.
 type replicated interface {
+	parts.Epochs
+
 	IsMaster() bool
-	History() positions.History
-	// MayFollowLoss reports whether consumers may have offsets of messages that the log lacks in its last epoch.
-	MayFollowLoss() bool
-	EpochEnd(epoch int64) (physical int64, ended bool)
-	AcceptedFrom() (physical int64)
 	Others([]replication.Other) []replication.Other
 	Document(name string) (replication.Document, bool)
 }
 
 // running is the replication of an open node.
-type running struct{ *replication.Node }
-
-func (r running) History() positions.History { return private.Of(r.Node).History() }
-
-func (r running) MayFollowLoss() bool { return private.Of(r.Node).MayFollowLoss() }
+type running struct {
+	*replication.Node
+	parts.Epochs
+}
 
 // NewLog returns the log of a store with its replication.
 func NewLog(store *warmlog.Store, r *replication.Node) Log {
-	return &storeLog{running{r}, store, parts.Of(store)}
+	return &storeLog{running{r, parts.Of(store).Replication}, store, parts.Of(store)}
 }
 
 type storeLog struct {

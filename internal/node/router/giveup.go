@@ -102,7 +102,7 @@ func (r *Router) GiveUp(ctx context.Context, name string, lags []progress.Lag) (
 
 // Remove removes a node from the group at a master, unless readers depend on it.
 func (r *Router) Remove(ctx context.Context, node string) error {
-	name := r.parts.NameOfNode(node)
+	name := r.parts.Replication.NameOfNode(node)
 	r.refreshSources()
 	isSource := slices.ContainsFunc(r.Sources(), func(n sources.Node) bool { return n.Name == name })
 	if isSource && name != r.options.Name {

@@ -42,7 +42,6 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/sources"
@@ -74,7 +73,7 @@ type Router struct {
 	options     Options
 	id          int64  // configured: see ID
 	token       string // see Info.Token
-	identity    parts.Identity
+	formerNames []string
 	store       *warmlog.Store
 	parts       *parts.Parts
 	sources     *sources.Table
@@ -101,8 +100,8 @@ func New(o Options) *Router {
 	r.hadOthers = parts.Of(o.Store).Paths.WasReplicated()
 	r.parts = parts.Of(o.Store)
 	r.parts.NoteRead = r.NoteRead
-	r.identity = r.parts.Identity
-	r.parts.Fetcher.SetSlaves(private.Of(r.replication).Supplier)
+	r.formerNames = r.parts.Replication.FormerNames()
+	r.parts.Fetcher.SetSlaves(r.parts.Replication.Supplier)
 	r.diskSize = sync.OnceValue(func() int64 {
 		_, all, _ := o.Store.Disk() // retention reports a failure
 		return all
@@ -147,7 +146,7 @@ func (r *Router) Self() Info {
 	o := &r.options
 	return Info{
 		Name: o.Name, ClientAddress: o.ClientAddress, Token: r.token,
-		Store: r.storeID(), FormerNames: r.identity.FormerNames,
+		Store: r.storeID(), FormerNames: r.formerNames,
 		Readable: r.slaveRead.Load(), Zone: o.Zone, Reports: true, Keeps: r.isAble(), Supplies: true,
 	}
 }
@@ -157,7 +156,7 @@ func (r *Router) storeID() string {
 	if r.replication == nil { // in tests of the directory
 		return ""
 	}
-	return private.Of(r.replication).StoreID()
+	return r.parts.Replication.StoreID()
 }
 
 // Refresh lets consumers try their slaves again whose refusals have expired. The master also learns where this log

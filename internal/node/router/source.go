@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -49,7 +48,7 @@ func (s *source) choose(reader remote.Name, physical int64) (name string, ok boo
 	var room [8]routing.Peer
 	peers := slices.DeleteFunc(r.Peers(room[:0], 0), func(p routing.Peer) bool {
 		name := r.Slave(p.ID).Name
-		return !p.Readable || private.Of(r.replication).Supplier(name) == nil || s.rests(name)
+		return !p.Readable || r.parts.Replication.Supplier(name) == nil || s.rests(name)
 	})
 	self := r.describe()
 	self.ReturnBelow = 1 // the reader does not move, so even one record is worth it
@@ -134,7 +133,7 @@ func (s *source) Fetch(ctx context.Context, request *remote.Request) (a remote.A
 
 func (s *source) fetchBacklog(ctx context.Context, request *remote.Request) (string, remote.Answer, error) {
 	name, ok := s.choose(request.Name, request.Physical)
-	supplier := private.Of(s.r.replication).Supplier(name)
+	supplier := s.r.parts.Replication.Supplier(name)
 	if !ok || supplier == nil {
 		return "", remote.Answer{}, history.ErrNoSupplier
 	}

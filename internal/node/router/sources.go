@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/rewinds"
@@ -54,7 +53,7 @@ func (i *Info) description() sources.Description {
 
 // Present implements [sources.Group].
 func (g groupView) Present() sources.Present {
-	p := sources.Present{IsMaster: g.replication.IsMaster(), FormerNames: g.identity.FormerNames}
+	p := sources.Present{IsMaster: g.replication.IsMaster(), FormerNames: g.formerNames}
 	p.IsAlone, p.AwaitsUnknown = p.IsMaster && !g.usesKeepers(), g.awaitsSlaves()
 	p.IsUnreplicated = p.IsMaster && g.options.IsUnreplicated
 	nodes, master, now := g.replication.Others(nil), Info{}, time.Now()
@@ -92,7 +91,7 @@ func (g groupView) Present() sources.Present {
 // addLink completes a slave by its last connection with this master. The Info under its name can still be that of
 // another store.
 func (g groupView) addLink(peer *sources.Peer) {
-	link := private.Of(g.replication).LastLink(peer.Name)
+	link := g.parts.Replication.LastLink(peer.Name)
 	peer.Link, peer.ID = link, cmp.Or(link.ID, peer.ID)
 	if link.IsPaused {
 		peer.IsConnected, peer.Written = true, link.Written

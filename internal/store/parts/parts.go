@@ -7,7 +7,6 @@
 package parts
 
 import (
-	"context"
 	"errors"
 
 	"github.com/warmlog/warmlog/getmessage"
@@ -32,11 +31,6 @@ import (
 
 // ErrCloseInCallback is the result of a Close that would wait for its own caller.
 var ErrCloseInCallback = errors.New("a callback has called Close, which continues in the background")
-
-// Identity tells which node of a group a store has been.
-type Identity struct {
-	FormerNames []string // of this store, and not of one that it is a copy of
-}
 
 // Parts are parts of a store. A read-only store has only those that readers need.
 type Parts struct {
@@ -71,13 +65,8 @@ type Parts struct {
 	// Reader has the policy and the current threshold of pulls.
 	Reader *getmessage.Reader
 
-	// Identity and NameOfNode are set when replication has started. NameOfNode returns the name of the other node with
-	// a name or an address, or else its argument.
-	Identity   Identity
-	NameOfNode func(string) string
-	// AwaitCopies is set at the same time. It waits until each slave that follows closely has the log up to a physical
-	// offset or is disconnected, also if appends do not wait for slaves. The error is that of ctx.
-	AwaitCopies func(ctx context.Context, end int64) error
+	// Replication is set when replication has started.
+	Replication Replication
 	// IsNode is set if the store belongs to a node.
 	IsNode bool
 	// Fetched has the records that the store gets from its slaves and its archive.

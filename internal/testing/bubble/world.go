@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/node/network"
 	"github.com/warmlog/warmlog/internal/testing/memlease"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/internal/testing/testport"
@@ -63,7 +62,7 @@ func Connect(t testing.TB, o *replication.Options) *Machine {
 	}
 	m := NewMachine(t)
 	o.Listen = netip.AddrPortFrom(m.ip, port).String()
-	network.Set(o, m)
+	o.Network = m
 	return m
 }
 

@@ -16,7 +16,6 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/archive"
-	"github.com/warmlog/warmlog/internal/node/network"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -51,7 +50,7 @@ func inThreeProcesses(start func()) {
 
 // openVoter replaces raftlease.Open.
 func openVoter(o raftlease.Options) (*raftlease.Lease, error) {
-	network.Set(&o, machine)
+	o.Network = machine
 	return raftlease.Open(o)
 }
 

@@ -31,7 +31,6 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/group"
-	"github.com/warmlog/warmlog/internal/node/network"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/metrics"
@@ -179,7 +178,7 @@ func checkOptions(code string) {
 func openNode(ctx context.Context, dir string, o node.Options) (*node.Node, error) {
 	switch {
 	case machine != nil:
-		network.Set(&o.Replication, machine)
+		o.Replication.Network = machine
 	case o.Replication.Listen != "" || o.Replication.Master != nil:
 		bubble.Connect(t, &o.Replication)
 	}

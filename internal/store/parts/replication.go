@@ -1,0 +1,60 @@
+package parts
+
+import (
+	"context"
+	"time"
+
+	"github.com/warmlog/warmlog/internal/files/positions"
+	"github.com/warmlog/warmlog/internal/files/remote"
+	"github.com/warmlog/warmlog/internal/store/sources"
+)
+
+// Replication is what the packages of this module need of the replication.Node of a store, beyond its public methods.
+type Replication interface {
+	Epochs
+
+	// StoreID returns the present ID of the store. A copy of another store gets a new one when it connects.
+	StoreID() string
+	// FormerNames returns the names that this store has had, and not those of a store that it is a copy of.
+	FormerNames() []string
+	// NameOfNode returns the name of the other node with a name or an address, or else its argument.
+	NameOfNode(node string) string
+
+	// Supplier returns the slave with a name as a source of records, or nil if it has no connection for fetches.
+	Supplier(name string) remote.Supplier
+	// LastLink returns what the last connection of a slave has shown, if the slave has followed in this term.
+	LastLink(name string) sources.Link
+	// AwaitCopies waits until each slave that follows closely has the log up to a physical offset or is disconnected,
+	// also if appends do not wait for slaves. The error is that of ctx.
+	AwaitCopies(ctx context.Context, end int64) error
+
+	// ShareDocument is replication.Node.SetDocument for the next version. It returns a refusal, and does not log it.
+	ShareDocument(name string, data []byte) error
+	// Outdated returns why this node may lack changes of a document that its master has made, or nil.
+	Outdated(document string) error
+
+	// WhyNotAccepting returns why appends fail at this node, in either role.
+	WhyNotAccepting() string
+	// WaitSuperseded waits until the node is no longer a master that accepts messages. The error is that of ctx.
+	WaitSuperseded(ctx context.Context) error
+	// WarnOfLoopback warns if only this machine can connect to the node, although an address of its group is remote.
+	WarnOfLoopback(addresses ...string)
+
+	// BeginStop ends the readiness of the node. An elected master without a successor then waits while a slave is about
+	// to become one, until ctx ends. Only the first call waits, and each returns how long that has taken.
+	BeginStop(ctx context.Context) (waited time.Duration)
+	// BeginClose is BeginStop for a caller without a limit of its own.
+	BeginClose() (waited time.Duration)
+}
+
+// Epochs tells where the masters of a log have changed.
+type Epochs interface {
+	// History returns the newest epochs. The caller must not change them.
+	History() positions.History
+	// EpochEnd returns the physical offset at which the next epoch of this log begins, or false for the current one.
+	EpochEnd(epoch int64) (physical int64, ended bool)
+	// MayFollowLoss reports whether consumers may have offsets of messages that the log lacks in its last epoch.
+	MayFollowLoss() bool
+	// AcceptedFrom returns the physical offset from which on this master has accepted messages, since it is ready.
+	AcceptedFrom() (physical int64)
+}

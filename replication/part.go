@@ -1,0 +1,62 @@
+package replication
+
+import (
+	"context"
+	"time"
+
+	"github.com/warmlog/warmlog/internal/files/positions"
+	"github.com/warmlog/warmlog/internal/files/remote"
+	"github.com/warmlog/warmlog/internal/store/sources"
+)
+
+// part is a node as a part of its store. It implements parts.Replication, which describes the methods.
+type part struct{ n *Node }
+
+func (p part) History() positions.History { return p.n.newestEpochs() }
+
+func (p part) EpochEnd(number int64) (int64, bool) {
+	for _, e := range p.n.state.get().Epochs {
+		if e.Number > number {
+			return e.Start, true
+		}
+	}
+	return 0, false
+}
+
+func (p part) MayFollowLoss() bool { return p.n.state.get().Epochs.Last().MayFollowLoss() }
+
+func (p part) AcceptedFrom() int64 { return p.n.master.from.Load() }
+
+func (p part) StoreID() string { return p.n.state.get().ID }
+
+func (p part) FormerNames() []string { return p.n.state.get().FormerNames() }
+
+func (p part) NameOfNode(node string) string { return p.n.nameOf(node) }
+
+func (p part) Supplier(name string) remote.Supplier { return p.n.supplier(name) }
+
+func (p part) LastLink(name string) sources.Link { return p.n.master.lastLink(name) }
+
+func (p part) AwaitCopies(ctx context.Context, end int64) error {
+	return p.n.master.awaitCopies(ctx, end)
+}
+
+func (p part) ShareDocument(name string, data []byte) error {
+	_, err := p.n.setDocument(Document{Name: name, Data: data})
+	return err
+}
+
+func (p part) Outdated(document string) error { return p.n.outdated(document) }
+
+func (p part) WhyNotAccepting() string { return p.n.whyNotAccepting() }
+
+func (p part) WaitSuperseded(ctx context.Context) error {
+	m := &p.n.master
+	return m.closed.Wait(ctx, func() bool { return !m.open.Load() })
+}
+
+func (p part) WarnOfLoopback(addresses ...string) { p.n.warnOfLoopback(addresses...) }
+
+func (p part) BeginStop(ctx context.Context) time.Duration { return p.n.beginStop(ctx) }
+
+func (p part) BeginClose() time.Duration { return p.n.beginClose() }

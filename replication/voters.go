@@ -1,0 +1,35 @@
+package replication
+
+// VotingLease is a [Lease] whose voters run beside the nodes, as those of package raftlease do. Only a node calls the
+// further methods, and none of them waits.
+type VotingLease interface {
+	Lease
+
+	// Attach tells the other voters the name of the node that uses the lease. It returns the configured addresses of
+	// the voters.
+	Attach(node string) (addresses []string)
+	// KnownVoters returns what the voters have reported last, by address. From them a master knows of nodes that have
+	// never reached it.
+	KnownVoters() []Voter
+	// Obstacle returns why a running request has no answer yet.
+	Obstacle() error
+}
+
+// Voter is a voter of a [VotingLease].
+type Voter struct {
+	Address string
+	// Node is the name of the node beside it. It is empty for an arbiter, and for a voter that has never answered.
+	Node string
+	// Arbiter is set if it has reported that it has no node.
+	Arbiter bool
+	// Votes is set for a full member, Leads for the leader of the voters, and Answers if this process reaches it.
+	Votes, Leads, Answers bool
+}
+
+// Voters returns the voters of the node's lease, or nil if that is no [VotingLease]. It does not wait.
+func (n *Node) Voters() []Voter {
+	if lease, ok := n.o.Lease.(VotingLease); ok {
+		return lease.KnownVoters()
+	}
+	return nil
+}
