@@ -259,14 +259,17 @@ func (s *Store) queue(ctx context.Context, topic string, id int32) (view.Queue, 
 	return q, fmt.Errorf("%w: %.300s/%d", ErrUnknownQueue, topic, id)
 }
 
-// Checkpoint syncs all appended and dispatched data, and records the position: the next Open reads the log
+// Checkpoint syncs the visible log with its queues and key index, and records the position: the next Open reads the log
 // from there. Close does the same. So does the store in the background, where it syncs the key index less often.
 //
 // A late checkpoint loses no message, but makes the start after a crash longer. In the background, one begins after at
 // most 256 MiB of the log or a million messages. Before Linux 5.8 a checkpoint is slower with many queues, because each
 // queue file needs its own sync.
 func (s *Store) Checkpoint(ctx context.Context) error {
-	return s.whileOpen(func() error { return s.checkpoints.Save(ctx) })
+	return s.whileOpen(func() error {
+		s.dispatch.CatchUp() // a checkpoint ends at the dispatched offset, which can lag behind the caller's appends
+		return s.checkpoints.Save(ctx)
+	})
 }
 
 // Dispatch waits until the queues have every message of the visible log, and deletions up to there are

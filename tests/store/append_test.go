@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"sync"
 	"testing"
 
@@ -239,6 +240,20 @@ func TestAppendAfterAKill(t *testing.T) {
 	must(t, s.Close())
 	if _, corruption := storetest.Verify(t, dir); len(corruption) > 0 {
 		t.Error(corruption)
+	}
+}
+
+// An append returns before its record is dispatched. On one processor, dispatch has usually not even begun by then.
+func TestCheckpointCoversTheAppendsBeforeIt(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	s := storetest.Create(t, t.TempDir(), warmlog.Options{})
+	for range 20 {
+		_, err := s.Append(t.Context(), &message.Message{Topic: "orders"})
+		must(t, err)
+		must(t, s.Checkpoint(t.Context()))
+		if st := s.Stats(); st.OnDisk.Checkpointed != st.Written {
+			t.Fatalf("the checkpoint is at %d, and the log ends at %d", st.OnDisk.Checkpointed, st.Written)
+		}
 	}
 }
 
