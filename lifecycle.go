@@ -279,7 +279,7 @@ func (s *Store) stopWriting() error {
 		err = s.checkpoints.SaveLast(context.Background())
 	}
 	if err == nil {
-		s.archiver.SealFormat()
+		s.archiver.SavePlaceAtClose()
 		if err := s.tombstones.Seal(); err != nil {
 			const text = "cannot rewrite the tombstones; releases up to 0.3 refuse the store until the next close"
 			s.options.Logger.Warn(text, "file", s.paths.Deleted(), "error", err)

@@ -10,7 +10,7 @@ import (
 
 // Having the files of a store is not owning its archive. So a copy of a store continues the catalogue in a branch of
 // its own. The first root of a branch has the objects that it inherits, but no ancestors: it neither replaces a root of
-// its original, nor stands in for one. Release 0.6 follows that rule, too, because it knows only ancestors.
+// its original, nor stands in for one.
 //
 // One branch owns the archive: the branch 0, until another one takes it over. Each branch deletes only its own objects,
 // and the owner also those of the branches that are no longer published.

@@ -10,7 +10,7 @@ type Head struct {
 	Log    ID  `json:"log"`
 	Root   Ref `json:"root,omitzero"`   // zero: nothing was written yet
 	Writer ID  `json:"writer,omitzero"` // of the root; a writer only continues its own last root
-	// Branch is that of the root. Release 0.6 drops it, so [Root.Origin] counts once the root is loaded.
+	// Branch is that of the root. A stored head can lack it, so [Root.Origin] counts once the root is loaded.
 	Branch Branch `json:"branch,omitempty"`
 	// The archive has all messages between the physical offsets Start and End, and maybe older ones. End can be lower
 	// than that of the root: see [Client.Load].
@@ -135,7 +135,7 @@ func (r *Root) code(c *codec) {
 		r.open = &page{}
 	}
 	r.open.code(c)
-	if c.decodes && len(c.bytes) == 0 { // release 0.6 ends here, and ignores the rest
+	if c.decodes && len(c.bytes) == 0 { // a root may end here; it is then of the branch 0, with nothing to undo
 		return
 	}
 	r.Origin.code(c)

@@ -13,8 +13,8 @@ type ID uint64
 // NewID returns an ID that is not 0.
 func NewID() ID { return ID(rand.Uint64() | 1) }
 
-// The ID of a log begins with logMark, unless release 0.6 has chosen it. Unlike a field of the head, the mark outlasts
-// a master of 0.6, the loss of the log's records, and a restore.
+// The ID of a new log begins with logMark; an archive without the mark keeps its segments: see [ID.FreesSegments].
+// Unlike a field of the head, the mark outlasts the loss of the log's records, and a restore.
 const logMark ID = 0x07a7c1
 
 // logMarkFrom is the number of random bits below logMark.
@@ -81,7 +81,7 @@ const (
 	copyFolder   folder = "catalog/copies/" // of pages
 	headFolder   folder = "heads/"          // copies of roots, with the ID of their writer
 
-	// Release 0.6 ignores the markers in these folders.
+	// These folders have only markers.
 	clockFolder folder = "clock/"            // one for each sweep, whose time is that of the bucket
 	ownerFolder folder = "owners/"           // one for each take-over, with its number and its branch
 	lostFolder  folder = "catalog/given-up/" // one for each page that was given up

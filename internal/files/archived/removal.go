@@ -255,9 +255,6 @@ func (d *pruning) prunePage(ctx context.Context, i int) error {
 		if isPruned[j], err = d.pruneObject(ctx, ref, o, live[j], removed[j]); err != nil {
 			return err
 		}
-		if shown[j] < live[j] { // a master of release 0.6 knows only this time
-			ref.postpone(d.now + d.rest)
-		}
 		if shown[j] == 0 && live[j] > 0 {
 			ref.hidden = usage{ref.hidden.objects + 1, ref.hidden.bytes + o.Size}
 		}

@@ -14,8 +14,8 @@ import (
 )
 
 // A store that finds evidence of being a copy chooses a new branch, and its first root as a master begins that branch.
-// The evidence is a state file with another identity than the saved one. Without such identities, as after release
-// 0.6, it is the mark of a backup whose log has not grown since. A clone of a whole volume has neither.
+// The evidence is a state file with another identity than the saved one. If an identity is unknown, it is the
+// mark of a backup whose log has not grown since. A clone of a whole volume has neither.
 //
 // The branch belongs to the log, and not to one store. So a node takes it from the node whose log it copies: see
 // [Archiver.Join].
@@ -81,6 +81,18 @@ func (a *Archiver) savePlace() error {
 		defer a.saving.Unlock()
 		return a.savePlaceLocked()
 	})
+}
+
+// SavePlaceAtClose saves the identity of the files of a writable store that closes, so that a copy of them is noticed.
+func (a *Archiver) SavePlaceAtClose() {
+	ctx, cancel := context.WithTimeout(context.Background(), checkTime) // a corrupt record waits for its repair
+	defer cancel()
+	if a.reader.CatchUp(ctx) != nil || !a.Head().Exists() {
+		return
+	}
+	a.saving.Lock()
+	defer a.saving.Unlock()
+	_ = a.savePlaceLocked() // the next Open tries again
 }
 
 func (a *Archiver) savePlaceLocked() error {

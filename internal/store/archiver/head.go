@@ -42,7 +42,7 @@ type kept struct {
 	// Removals are from segments that were deleted before their upload.
 	Removals []keptRemoval `json:"removals,omitempty"`
 
-	// Release 0.6 drops these: see copy.go.
+	// These reveal a copy of the store, and may be missing: see copy.go.
 	Files  string          `json:"files,omitempty"`
 	Origin archived.Origin `json:"origin,omitzero"`
 }

@@ -8,8 +8,8 @@
 // long. Store.Checkpoint and Close wait until it is complete.
 //
 // Searches also read the parts of the log whose index files are lost or corrupt, except those in the [KeylessSet].
-// Checkpoints record the largest keyless ranges, for the next Open and for read-only stores. In a store of RocketMQ or
-// of an earlier release, the first search has to find them.
+// Checkpoints record the largest keyless ranges, for the next Open and for read-only stores. If none are recorded, as
+// in a store of RocketMQ, the first search has to find them.
 //
 // Invariant: the files, followed by the buffer, have the keys of the log in physical order and without a gap, up to the
 // first skipped record. Searches read the log from there on. The buffer has a fixed limit.

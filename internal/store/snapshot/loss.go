@@ -61,7 +61,7 @@ func (c *copier) checkBounds(log pinned) error {
 		return err
 	}
 	if _, err := os.Stat(c.Paths.Expired()); !known && (err == nil || !c.last.RecordsExpiry) {
-		return nil // the retention of RocketMQ or of an earlier release leaves no record
+		return nil // a retention that leaves no record, such as RocketMQ's, may have deleted the segments
 	}
 	previous, err := listSegments(layout.Store(c.previous))
 	if err != nil || len(previous) == 0 || previous[0].base >= log.min {

@@ -50,7 +50,7 @@ type marker struct {
 	Min    int64  `json:"min"`
 	// RecordsExpiry is set if the source had an offset for [layout.ReadExpired].
 	RecordsExpiry bool `json:"recordsExpiry"`
-	// Epochs are those in the source's state of replication: see [Origin]. Releases up to 0.3 record none.
+	// Epochs are those in the source's state of replication: see [Origin]. A marker may have none.
 	Epochs json.RawMessage `json:"epochs,omitempty"`
 }
 
