@@ -17,8 +17,8 @@ import (
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/files/reserve"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/store/checkpoint"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/statelog"
@@ -26,7 +26,6 @@ import (
 	"github.com/warmlog/warmlog/internal/store/trim"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // Deletion is a tombstone: records of a queue below a physical offset are deleted. It is a
@@ -439,11 +438,11 @@ func (s *Store) hasOffsetsOfNode() bool {
 	if _, err := os.Stat(s.paths.Carried(work.OffsetQueue)); err == nil {
 		return true
 	}
-	file, _, err := progress.LoadOffsets(s.paths.Offsets())
+	file, _, err := tables.LoadOffsets(s.paths.Offsets())
 	if err != nil {
 		return !errors.Is(err, fs.ErrNotExist)
 	}
-	source, _ := positions.Of(progress.NewConsumers(nil)).SourceOf(file)
+	source, _ := file.Source()
 	return source != nil
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/readahead"
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/files/reserve"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/files/topicwatch"
 	"github.com/warmlog/warmlog/internal/store/backlogcache"
 	"github.com/warmlog/warmlog/internal/store/checkpoint"
@@ -42,7 +43,6 @@ import (
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // Open opens the store in a directory, and creates it unless Options.ReadOnly is set. If the process runs as root, the
@@ -410,7 +410,7 @@ func (s *Store) refuse() error {
 	if s.catalog != nil && hasOnlySimpleQueues(s.paths.Topics()) {
 		return nil
 	}
-	topics, _, err := progress.LoadTopics(filepath.Join(s.paths.Config(), "topics.json"))
+	topics, _, err := tables.LoadTopics(filepath.Join(s.paths.Config(), "topics.json"))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
@@ -428,7 +428,7 @@ func (s *Store) refuse() error {
 // hasOnlySimpleQueues reports whether a file of topics evidently names no batch consume queue. That saves a node, which
 // decodes the file itself, the second pass over a large one.
 func hasOnlySimpleQueues(path string) bool {
-	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > progress.MaxFileSize {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > tables.MaxFileSize {
 		return false
 	}
 	text, err := os.ReadFile(path)

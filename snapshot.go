@@ -10,8 +10,8 @@ import (
 
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/store/snapshot"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // Snapshot makes a consistent copy of the store in a directory, while appends continue. The copy is a closed store on
@@ -81,13 +81,13 @@ func (s *Store) Snapshot(ctx context.Context, dir string) error {
 // compareTables returns an error if the next copy cannot load a table that the last snapshot can.
 func compareTables(last, next layout.Store) error {
 	return cmp.Or(
-		compareTable(last, next, "consumerOffset.json", progress.LoadOffsets),
-		compareTable(last, next, "topics.json", progress.LoadTopics),
-		compareTable(last, next, "subscriptionGroup.json", progress.LoadGroups),
+		compareTable(last, next, "consumerOffset.json", tables.LoadOffsets),
+		compareTable(last, next, "topics.json", tables.LoadTopics),
+		compareTable(last, next, "subscriptionGroup.json", tables.LoadGroups),
 	)
 }
 
-func compareTable[T any](last, next layout.Store, name string, load func(string) (T, progress.Origin, error)) error {
+func compareTable[T any](last, next layout.Store, name string, load func(string) (T, tables.Origin, error)) error {
 	_, _, cause := load(filepath.Join(next.Config(), name))
 	if cause == nil {
 		return nil

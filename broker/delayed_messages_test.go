@@ -14,13 +14,13 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // delivered waits until the messages of a delay level are delivered up to an offset. It returns the messages of Orders/0.
@@ -28,7 +28,7 @@ func delivered(t testing.TB, b *broker.Broker, level int32, end int64) (all []st
 	t.Helper()
 	c := connect(t, b)
 	waitfor.AtLeast(t, "the progress of the delay level", end, func() int64 {
-		delays, err := progress.ParseDelayOffsets("answer", c.ask(remoting.GetAllDelayOffset, "").Body)
+		delays, err := tables.ParseDelayOffsets("answer", c.ask(remoting.GetAllDelayOffset, "").Body)
 		must(t, err)
 		return delays.Table[level]
 	})
@@ -107,7 +107,8 @@ func TestDelayedMessagesWithWrongProgress(t *testing.T) {
 					t.Errorf("%s", a.Body)
 				}
 			})
-			if d, _, err := progress.LoadDelayOffsets(filepath.Join(dir, "config", "delayOffset.json")); err != nil || d.Table[1] != messages {
+			if d, _, err := tables.LoadDelayOffsets(filepath.Join(dir, "config", "delayOffset.json")); err != nil ||
+				d.Table[1] != messages {
 				t.Errorf("the corrected progress is not saved: %+v, %v", d, err)
 			}
 		})

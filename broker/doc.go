@@ -118,7 +118,7 @@
 //  4. the groups of pop.Service
 //  5. epochMu and saving of the node's offsets, Counters.mu, Tables.saving, the lock of the journal
 //  6. Tables.mu
-//  7. the lock of progress.Consumers, which calls the store for the ends of epochs
+//  7. the lock of tables.Consumers, which calls the store for the ends of epochs
 //  8. longPolls.mu, the registries of package clients, Service.mu, the other locks of the node's offsets and router
 //  9. the locks of the store from its gate on, those of a connection, and replication's documents.mu
 //

@@ -12,8 +12,8 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // commit commits the progress of a group.
@@ -102,7 +102,7 @@ func TestRestart(t *testing.T) {
 	}
 	must(t, b.Close())
 
-	topics, _, err := progress.LoadTopics(filepath.Join(dir, "config", "topics.json"))
+	topics, _, err := tables.LoadTopics(filepath.Join(dir, "config", "topics.json"))
 	must(t, err)
 	if made := topics.Table["Made"]; made.ReadQueues != 3 || made.WriteQueues != 2 || !made.Order || topics.Table["%RETRY%billing"].ReadQueues != 1 {
 		t.Errorf("%+v", topics.Table)
@@ -112,7 +112,7 @@ func TestRestart(t *testing.T) {
 	if !strings.Contains(string(text), `"Orders@billing":{0:1`) {
 		t.Errorf("not in RocketMQ's format: %s", text)
 	}
-	delays, _, err := progress.LoadDelayOffsets(filepath.Join(dir, "config", "delayOffset.json"))
+	delays, _, err := tables.LoadDelayOffsets(filepath.Join(dir, "config", "delayOffset.json"))
 	must(t, err)
 	if delays.Table[1] != 1 {
 		t.Errorf("delayOffset.json: %v", delays.Table)

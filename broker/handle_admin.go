@@ -13,9 +13,9 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/internal/settings"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // maxName limits the name of a deleted topic or group, which stays in the table of progress even if it never existed.
@@ -24,8 +24,8 @@ const maxName = 255 // bytes
 // topicChange creates or changes a topic.
 type topicChange struct {
 	name       string
-	topic      progress.Topic // without attributes
-	attributes string         // see metadata.ChangeAttributes
+	topic      tables.Topic // without attributes
+	attributes string       // see metadata.ChangeAttributes
 }
 
 // check returns an error if a change is invalid, whatever the tables contain.
@@ -67,7 +67,7 @@ func (b *Broker) updateTopic(r *remoting.Request, _ *remoting.Command) error {
 	h := protocol.Header{Fields: r.Fields}
 	change := topicChange{
 		name: h.String("topic"),
-		topic: progress.Topic{
+		topic: tables.Topic{
 			ReadQueues:  h.Int32("readQueueNums"),
 			WriteQueues: h.Int32("writeQueueNums"),
 			Perm:        h.Int32("perm"),
@@ -100,7 +100,7 @@ func topicKey(name string) settings.Key { return settings.Key{Table: settings.To
 func groupKey(name string) settings.Key { return settings.Key{Table: settings.Groups, Name: name} }
 
 // changeGroup changes a group as [metadata.Tables.UpdateGroup] does, and waits until that is confirmed.
-func (b *Broker) changeGroup(name string, update func(*progress.Group, bool) bool) error {
+func (b *Broker) changeGroup(name string, update func(*tables.Group, bool) bool) error {
 	return b.cluster.Settings().Change(b.ctx, groupKey(name), func(tables *metadata.Tables) error {
 		return tables.UpdateGroup(name, update)
 	})
@@ -188,7 +188,7 @@ func (b *Broker) purge(ctx context.Context, key settings.Key) (err error) {
 // groupChange creates or changes a group.
 type groupChange struct {
 	name  string
-	group progress.Group
+	group tables.Group
 }
 
 // groupName is the member of a group's JSON that both access control and the handlers read.
@@ -204,7 +204,7 @@ func parseGroupChange(text []byte) (c groupChange, err error) {
 	}
 	c.name = named.GroupName
 	quoted, _ := json.Marshal(c.name) // encoding a string never fails
-	groups, err := progress.ParseGroups("request", fmt.Appendf(nil, `{"subscriptionGroupTable":{%s:%s}}`, quoted, text))
+	groups, err := tables.ParseGroups("request", fmt.Appendf(nil, `{"subscriptionGroupTable":{%s:%s}}`, quoted, text))
 	if err != nil {
 		return c, protocol.Refuse(remoting.InvalidParameter, "%v", err)
 	}
@@ -216,7 +216,7 @@ func parseGroupChange(text []byte) (c groupChange, err error) {
 }
 
 // update is the argument of [metadata.Tables.UpdateGroup].
-func (c *groupChange) update(stored *progress.Group, _ bool) bool {
+func (c *groupChange) update(stored *tables.Group, _ bool) bool {
 	group := c.group
 	group.PopTopics, group.PullTopics = stored.PopTopics, stored.PullTopics // setMode changes them
 	*stored = group

@@ -9,7 +9,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/pop"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/internal/files/tables"
 )
 
 // Modes in which a push consumer requests messages. Source: MessageRequestMode.
@@ -41,7 +41,7 @@ func (b *Broker) setMode(r *remoting.Request, _ *remoting.Command) error {
 	if err := b.pops.CheckTarget(pop.Target{Group: m.Group, Topic: m.Topic}); err != nil {
 		return err
 	}
-	err := b.changeGroup(m.Group, func(g *progress.Group, _ bool) bool {
+	err := b.changeGroup(m.Group, func(g *tables.Group, _ bool) bool {
 		setGroupMode(g, m.Topic, m.Mode == modePop, m.Share)
 		return true
 	})
@@ -53,7 +53,7 @@ func (b *Broker) setMode(r *remoting.Request, _ *remoting.Command) error {
 
 // setGroupMode gives a group its own mode for a topic, and reports whether that is a change. It replaces the maps,
 // because snapshots of the table share them.
-func setGroupMode(g *progress.Group, topic string, pops bool, share int32) bool {
+func setGroupMode(g *tables.Group, topic string, pops bool, share int32) bool {
 	popped, pulled := map[string]int32{}, map[string]bool{}
 	maps.Copy(popped, g.PopTopics)
 	maps.Copy(pulled, g.PullTopics)

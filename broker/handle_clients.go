@@ -14,7 +14,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/base/wake"
-	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/internal/files/tables"
 )
 
 // heartbeat handles HEART_BEAT. If the members or subscriptions of a group change, its members are notified. If a
@@ -65,7 +65,7 @@ func (b *Broker) ensureGroupOf(c *clients.ConsumerData, marksSQL bool) error {
 	if err != nil || !marksSQL || !slices.ContainsFunc(c.SubscriptionDataSet, isSQL) {
 		return err
 	}
-	return b.tables.AmendGroup(c.GroupName, func(g *progress.Group, exists bool) bool {
+	return b.tables.AmendGroup(c.GroupName, func(g *tables.Group, exists bool) bool {
 		if !exists || g.Attributes[attributeFilter] != "" {
 			return false
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/internal/settings"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/internal/files/tables"
 )
 
 // Requests that create or change many topics or groups. Each changes all of them or none. Source:
@@ -48,7 +48,7 @@ func (t *listedTopic) change() topicChange {
 			attributes[i] += "=" + t.Attributes[name]
 		}
 	}
-	topic := progress.Topic{
+	topic := tables.Topic{
 		ReadQueues: t.ReadQueues, WriteQueues: t.WriteQueues, Perm: t.Perm,
 		FilterType: t.FilterType, SysFlag: t.SysFlag, Order: t.Order,
 	}

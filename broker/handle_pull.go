@@ -15,8 +15,8 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/generation"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/router"
-	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/routing"
 )
 
@@ -168,7 +168,7 @@ func (p *pullRequest) begin() {
 }
 
 // brokersIn returns the brokers that the settings of a group name.
-func brokersIn(g *progress.Group) routing.Group {
+func brokersIn(g *tables.Group) routing.Group {
 	return routing.Group{BrokerID: g.BrokerID, WhenSlow: g.WhichBrokerWhenSlow}
 }
 
@@ -176,7 +176,7 @@ func brokersIn(g *progress.Group) routing.Group {
 func (b *Broker) brokersOf(name string) routing.Group {
 	group, ok := b.tables.Group(name)
 	if !ok {
-		group = progress.NewGroup()
+		group = tables.NewGroup()
 	}
 	return brokersIn(&group)
 }

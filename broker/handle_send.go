@@ -14,10 +14,10 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/traffic"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/broker/config"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // sysFlagMultiTags marks the messages of topics with the filter type MULTI_TAG. Source: MessageSysFlag.
@@ -217,11 +217,11 @@ func (b *Broker) prepare(m *message.Message, s *sendRequest) (err error) {
 }
 
 // topicFor returns the topic of a message. If the topic does not exist, it is created when the template allows that.
-func (b *Broker) topicFor(s *sendRequest) (progress.Topic, error) {
+func (b *Broker) topicFor(s *sendRequest) (tables.Topic, error) {
 	changes := b.cluster.Settings()
 	changes.Prepare(b.ctx) // the request may have waited for the promotion
 	if changes.IsDeleting(topicKey(s.topic)) {
-		return progress.Topic{}, protocol.Refuse(remoting.ServiceNotAvailable, "topic %s is being deleted", s.topic)
+		return tables.Topic{}, protocol.Refuse(remoting.ServiceNotAvailable, "topic %s is being deleted", s.topic)
 	}
 	// Messages are accepted even without write permission, because producers learn of a change only later.
 	if topic, ok := b.tables.Topic(s.topic); ok {

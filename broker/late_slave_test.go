@@ -10,11 +10,11 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // leadState returns the bounds of a broker's queues, the offsets of its groups and the progress of its delay levels.
@@ -27,9 +27,9 @@ func leadState(t *testing.T, b *broker.Broker, c client) map[string]string {
 			all[fmt.Sprint(q)] = fmt.Sprint(low, high)
 		}
 	}
-	offsets, err := progress.ParseOffsets("answer", c.ask(remoting.GetAllConsumerOffset, "").Body)
+	offsets, err := tables.ParseOffsets("answer", c.ask(remoting.GetAllConsumerOffset, "").Body)
 	must(t, err)
-	delays, err := progress.ParseDelayOffsets("answer", c.ask(remoting.GetAllDelayOffset, "").Body)
+	delays, err := tables.ParseDelayOffsets("answer", c.ask(remoting.GetAllDelayOffset, "").Body)
 	must(t, err)
 	all["offsets"], all["delays"] = fmt.Sprint(offsets.Table), fmt.Sprint(delays.Table)
 	return all

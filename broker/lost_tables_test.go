@@ -9,10 +9,10 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // topicQueues returns the number of queues of a topic, or -1 if it does not exist.
@@ -170,7 +170,7 @@ func TestSlaveSavesTopicsAtOnce(t *testing.T) {
 	open(t, o)
 	connect(t, master).send("Orders", 0, "x")
 	waitfor.State(t, "the topic in topics.json", func() (string, bool) {
-		topics, _, err := progress.LoadTopics(filepath.Join(dir, "config", "topics.json"))
+		topics, _, err := tables.LoadTopics(filepath.Join(dir, "config", "topics.json"))
 		return fmt.Sprint(topics, err), err == nil && topics.Table["Orders"].ReadQueues > 0
 	})
 }

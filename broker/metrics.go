@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/traffic"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/node/topiclag"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/progress"
 )
@@ -48,7 +49,7 @@ func (b *Broker) Lags(ctx context.Context) ([]progress.Lag, error) {
 func (b *Broker) Describe(chan<- *prometheus.Desc) {}
 
 // Collect sends metrics with the names, labels and buckets of https://rocketmq.apache.org/docs/observability/01metrics.
-// Topics, and pairs of topic and group, beyond 1,000 share the label value [progress.Others].
+// Topics, and pairs of topic and group, beyond 1,000 share the label value [topiclag.Others].
 //
 // Labels and meanings are those of RocketMQ 5.3.3. So rocketmq_storage_size is the used space of the file system, and
 // warmlog_log_size_bytes is the size of the log. The metrics differ from RocketMQ's in these points:
@@ -103,7 +104,7 @@ func (b *Broker) age(stored int64) int64 {
 func (b *Broker) collectLags(s *scrape) {
 	lags, _ := b.Lags(b.ctx) // warmlog_consumer_lag_complete reports an error
 	further := maxFurtherQueues
-	for i, sum := range progress.ByTopic(lags, traffic.MaxFlows) {
+	for i, sum := range topiclag.Sums(lags, traffic.MaxFlows) {
 		labels := b.consumerLabels(sum.Topic, sum.Group)
 		var ready int64
 		for _, l := range sum.Queues {

@@ -21,12 +21,12 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/broker/config"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/node/lifecycle"
 	nodeoffsets "github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/internal/store/parts"
-	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/routing"
 	"github.com/warmlog/warmlog/schedule"
@@ -278,7 +278,7 @@ func (b *Broker) replicationAddress() string {
 func (b *Broker) checkStore() error { return errors.Join(b.refuseFiles(), b.checkProtection()) }
 
 // offsetsLoaded puts the broker's limits and rules around the offsets of the node, and loads the other tables.
-func (b *Broker) offsetsLoaded(table *nodeoffsets.Table, stored *progress.Offsets) error {
+func (b *Broker) offsetsLoaded(table *nodeoffsets.Table, stored *tables.Offsets) error {
 	b.limits.limitProgress(table)
 	b.offsets = offsets.New(b.ctx, table, b.tables, b.consumers)
 	return b.loadTables(stored)
@@ -286,7 +286,7 @@ func (b *Broker) offsetsLoaded(table *nodeoffsets.Table, stored *progress.Offset
 
 // loadTables reads the topics, the groups and the users. It runs under the store's lock, so that it sees the last
 // changes of the previous process, and before recovery.
-func (b *Broker) loadTables(stored *progress.Offsets) error {
+func (b *Broker) loadTables(stored *tables.Offsets) error {
 	if err := b.checkStore(); err != nil { // that process may have changed the store
 		return err
 	}

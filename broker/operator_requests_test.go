@@ -9,8 +9,8 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
-	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -57,9 +57,9 @@ func TestListsChangeAllOrNothing(t *testing.T) {
 			c.succeeds(c.updateTopicList(`{"topicName":"Bills"}`, fifo, bills),
 				c.updateGroupList(clerks, `{"groupName":"Staff"}`))
 			const want = "[Bills:3 Clerks:5 Orders:16 Staff:16]"
-			topics, _, err := progress.LoadTopics(m.file(0, "topics.json"))
+			topics, _, err := tables.LoadTopics(m.file(0, "topics.json"))
 			must(t, err)
-			groups, _, err := progress.LoadGroups(m.file(0, "subscriptionGroup.json"))
+			groups, _, err := tables.LoadGroups(m.file(0, "subscriptionGroup.json"))
 			must(t, err)
 			orders := topics.Table["Orders"]
 			got := describeTables(topics, groups)

@@ -11,7 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/internal/files/tables"
 )
 
 // A truncated, empty or missing file of progress is replaced by its backup. Without a valid one the broker does not start:
@@ -36,7 +36,7 @@ func TestCorruptProgressFiles(t *testing.T) {
 	starts := func(what string, at int64) {
 		b, err := broker.Open(context.Background(), broker.Options{Dir: dir, Name: "broker-a", Listen: "127.0.0.1:0", HA: "127.0.0.1:0"})
 		if at < 0 {
-			if !errors.Is(err, progress.ErrNoGoodCopy) || !strings.Contains(err.Error(), path+".bak") {
+			if !errors.Is(err, tables.ErrNoGoodCopy) || !strings.Contains(err.Error(), path+".bak") {
 				t.Errorf("%s: %v", what, err)
 			}
 			return

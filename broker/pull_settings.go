@@ -4,12 +4,12 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/broker/config"
-	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/internal/files/tables"
 )
 
 // checkSettings returns an error if the stored settings of its group or topic forbid a pull. Source:
 // PullMessageProcessor.
-func (p *pullRequest) checkSettings(group *progress.Group, topic *progress.Topic, topicExists bool) error {
+func (p *pullRequest) checkSettings(group *tables.Group, topic *tables.Topic, topicExists bool) error {
 	b, r := p.b, &p.Request
 	switch {
 	case !group.ConsumeEnable:

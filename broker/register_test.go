@@ -10,10 +10,10 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // One of two name servers accepts connections and never answers. The first message of each new topic is acknowledged as
@@ -83,7 +83,7 @@ func TestDeletedTopicLeavesTheRoute(t *testing.T) {
 			wantCode(t, c.do(brokertest.CreateTopic(fmt.Sprint("T", i), 1)), remoting.Success)
 		}
 		_, err := service.Table.Register(&nameservice.Registration{
-			Name: "other", Address: "127.0.0.1:1", Topics: map[string]progress.Topic{"T0": {}},
+			Name: "other", Address: "127.0.0.1:1", Topics: map[string]tables.Topic{"T0": {}},
 		}, time.Now())
 		must(t, err)
 		if others > 0 { // only a whole registration shows how many topics there are
@@ -107,7 +107,7 @@ func TestReturningMasterReplacesTheTopicsOfItsGroup(t *testing.T) {
 	for id := range int64(2) {
 		_, err := service.Table.Register(&nameservice.Registration{
 			Name: "broker-a", ID: id, Address: fmt.Sprint("127.0.0.1:", id+1),
-			Topics: map[string]progress.Topic{"Orders": {}},
+			Topics: map[string]tables.Topic{"Orders": {}},
 		}, time.Now())
 		must(t, err)
 	}

@@ -11,10 +11,10 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/broker/purge"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/offline"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // requests are valid requests. fields alternates between names and values.
@@ -195,13 +195,13 @@ func dial(t testing.TB, b *broker.Broker) client {
 // checkTables fails the test if a table that the broker saves, and sends to slaves, cannot be parsed.
 func checkTables(t testing.TB, c client) {
 	t.Helper()
-	_, err := progress.ParseTopics("topics", c.ask(remoting.GetAllTopicConfig, "").Body)
+	_, err := tables.ParseTopics("topics", c.ask(remoting.GetAllTopicConfig, "").Body)
 	must(t, err)
-	_, err = progress.ParseGroups("groups", c.ask(remoting.GetAllGroupConfig, "").Body)
+	_, err = tables.ParseGroups("groups", c.ask(remoting.GetAllGroupConfig, "").Body)
 	must(t, err)
-	_, err = progress.ParseOffsets("offsets", c.ask(remoting.GetAllConsumerOffset, "").Body)
+	_, err = tables.ParseOffsets("offsets", c.ask(remoting.GetAllConsumerOffset, "").Body)
 	must(t, err)
-	_, err = progress.ParseDelayOffsets("delays", c.ask(remoting.GetAllDelayOffset, "").Body)
+	_, err = tables.ParseDelayOffsets("delays", c.ask(remoting.GetAllDelayOffset, "").Body)
 	must(t, err)
 }
 

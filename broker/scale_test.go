@@ -13,10 +13,10 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // The unrelated state of a broker at the factor 1.
@@ -200,17 +200,17 @@ func newScaleFixture(t testing.TB, factor int) *scaleFixture {
 
 // writeScaleTables writes the files with the unrelated topics, groups and progress.
 func writeScaleTables(t testing.TB, dir string, factor int) {
-	var topics progress.Topics
-	var groups progress.Groups
-	topics.Table, groups.Table = map[string]progress.Topic{}, map[string]progress.Group{}
-	offsets := progress.NewConsumers(nil)
-	topic := progress.Topic{Perm: 6, ReadQueues: 1, WriteQueues: 1, FilterType: "SINGLE_TAG"}
+	var topics tables.Topics
+	var groups tables.Groups
+	topics.Table, groups.Table = map[string]tables.Topic{}, map[string]tables.Group{}
+	offsets := tables.NewConsumers(nil)
+	topic := tables.Topic{Perm: 6, ReadQueues: 1, WriteQueues: 1, FilterType: "SINGLE_TAG"}
 	for i := range scaleTopics * factor {
 		topics.Table[fmt.Sprint("Other", i)] = topic
 	}
 	for i := range scaleGroups * factor {
 		name := fmt.Sprint("other", i)
-		groups.Table[name], topics.Table["%RETRY%"+name] = progress.NewGroup(), topic
+		groups.Table[name], topics.Table["%RETRY%"+name] = tables.NewGroup(), topic
 		offsets.Commit(fmt.Sprint("Other", i), name, 0, 0)
 	}
 	must(t, os.MkdirAll(filepath.Join(dir, "config"), 0o755))

@@ -15,12 +15,12 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // members are brokers with access control that keep their directories across restarts. The first is the master.
@@ -95,7 +95,7 @@ func (c client) succeeds(answers ...*remoting.Command) {
 
 // describeTables lists the topics with their queues and the groups with their retries, if they begin with a capital
 // letter and a small one.
-func describeTables(topics *progress.Topics, groups *progress.Groups) string {
+func describeTables(topics *tables.Topics, groups *tables.Groups) string {
 	all := map[string]int32{}
 	for name, topic := range topics.Table {
 		all[name] = topic.WriteQueues
@@ -112,9 +112,9 @@ func describeTables(topics *progress.Topics, groups *progress.Groups) string {
 // settings describes the topics, groups and users of a broker.
 func (c client) settings() string {
 	c.t.Helper()
-	topics, err := progress.ParseTopics("answer", c.ask(remoting.GetAllTopicConfig, "").Body)
+	topics, err := tables.ParseTopics("answer", c.ask(remoting.GetAllTopicConfig, "").Body)
 	must(c.t, err)
-	groups, err := progress.ParseGroups("answer", c.ask(remoting.GetAllGroupConfig, "").Body)
+	groups, err := tables.ParseGroups("answer", c.ask(remoting.GetAllGroupConfig, "").Body)
 	must(c.t, err)
 	list := string(c.ask(remoting.ListUsers, "").Body)
 	users := slices.DeleteFunc([]string{"ann", "bob"}, func(name string) bool { return !strings.Contains(list, name) })
@@ -282,9 +282,9 @@ func TestSettingsOfAnAbandonedEpochAreTakenBack(t *testing.T) {
 	check(5, at, m.start(2, 2), there)
 
 	m.stop(0, 1, 2)
-	topics, _, err := progress.LoadTopics(m.file(0, "topics.json"))
+	topics, _, err := tables.LoadTopics(m.file(0, "topics.json"))
 	must(t, err)
-	groups, _, err := progress.LoadGroups(m.file(0, "subscriptionGroup.json"))
+	groups, _, err := tables.LoadGroups(m.file(0, "subscriptionGroup.json"))
 	must(t, err)
 	if got := describeTables(topics, groups); !strings.HasPrefix(populated, got) {
 		t.Errorf("the files of the old master have %s", got)
@@ -419,7 +419,7 @@ func TestEditsOfAStoppedBrokerSpread(t *testing.T) {
 			there.awaitSettings(populated)
 			m.stop(edited)
 			path := m.file(edited, "topics.json")
-			topics, _, err := progress.LoadTopics(path)
+			topics, _, err := tables.LoadTopics(path)
 			must(t, err)
 			orders := topics.Table["Orders"]
 			orders.WriteQueues = 7
@@ -442,7 +442,7 @@ func TestRecordsDoNotOverruleALaterFileOfRocketMQ(t *testing.T) {
 	follows(t, m.running[1], m.running[0])
 	at.populate()
 	m.stop(1, 0)
-	topics, _, err := progress.LoadTopics(m.file(0, "topics.json"))
+	topics, _, err := tables.LoadTopics(m.file(0, "topics.json"))
 	must(t, err)
 	delete(topics.Table, "Bills")
 	topics.Stamps, topics.Version = nil, topics.Version.Next()

@@ -13,8 +13,8 @@ import (
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/broker/takeover"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/store/parts"
-	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/routing"
 )
@@ -135,7 +135,7 @@ func (b *Broker) continueModes() error {
 		if !protocol.ValidGroup(m.Group) {
 			continue
 		}
-		err := b.tables.AmendGroup(m.Group, func(g *progress.Group, exists bool) bool {
+		err := b.tables.AmendGroup(m.Group, func(g *tables.Group, exists bool) bool {
 			return (exists || m.Pops) && setGroupMode(g, m.Topic, m.Pops, m.Share)
 		})
 		if err != nil {

@@ -11,9 +11,9 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // setUp creates or changes a topic, like mqadmin updateTopic.
@@ -59,7 +59,7 @@ func TestAttributes(t *testing.T) {
 		}
 	}
 	must(t, b.Close())
-	topics, _, err := progress.LoadTopics(filepath.Join(dir, "config", "topics.json"))
+	topics, _, err := tables.LoadTopics(filepath.Join(dir, "config", "topics.json"))
 	must(t, err)
 	if got := topics.Table["Orders"].Attributes; !maps.Equal(got, map[string]string{"reserve.time": "72", "queue.type": "SimpleCQ"}) {
 		t.Errorf("topics.json: %v", got)

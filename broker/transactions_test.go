@@ -14,12 +14,12 @@ import (
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -90,9 +90,9 @@ func (c client) awaitEnded(b *broker.Broker) {
 	end, err := b.Store().QueueEnd(c.t.Context(), halfTopic, 0)
 	must(c.t, err)
 	waitfor.Equal(c.t, "ended transactions", end, func() int64 {
-		all, err := progress.ParseOffsets("answer", c.ask(remoting.GetAllConsumerOffset, "").Body)
+		all, err := tables.ParseOffsets("answer", c.ask(remoting.GetAllConsumerOffset, "").Body)
 		must(c.t, err)
-		return all.Table[progress.KeyOf(halfTopic, "CID_RMQ_SYS_TRANS")][0]
+		return all.Table[tables.KeyOf(halfTopic, "CID_RMQ_SYS_TRANS")][0]
 	})
 }
 

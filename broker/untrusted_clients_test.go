@@ -17,10 +17,10 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // Requests are rejected that would use much memory, or store names that the broker or RocketMQ cannot read again.
@@ -117,9 +117,9 @@ func TestTablesAreLimited(t *testing.T) {
 	c.consumer("billing", "Orders")
 	c.commit("billing", "Orders", 0, 2)
 	must(t, b.Close())
-	topics, _, err := progress.LoadTopics(filepath.Join(dir, "config", "topics.json"))
+	topics, _, err := tables.LoadTopics(filepath.Join(dir, "config", "topics.json"))
 	must(t, err)
-	groups, _, err := progress.LoadGroups(filepath.Join(dir, "config", "subscriptionGroup.json"))
+	groups, _, err := tables.LoadGroups(filepath.Join(dir, "config", "subscriptionGroup.json"))
 	must(t, err)
 	if n, m := len(topics.Encode()), len(groups.Encode()); n > limit || m > limit {
 		t.Errorf("the tables have %d and %d bytes", n, m)

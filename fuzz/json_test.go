@@ -13,8 +13,8 @@ import (
 
 	"github.com/warmlog/warmlog/internal/base/fastjson"
 	"github.com/warmlog/warmlog/internal/base/textfile"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // FuzzJSON passes any bytes to every reader of RocketMQ's JSON files, as the file and as its backup. A parsed
@@ -59,18 +59,18 @@ const jsonMissing = 8
 // loaded is the result of a reader.
 type loaded struct {
 	table  any // nil after an error
-	origin progress.Origin
+	origin tables.Origin
 	err    error
 }
 
 var loaders = [4]func(path string) loaded{
-	func(path string) loaded { return made1(progress.LoadOffsets(path)) },
-	func(path string) loaded { return made1(progress.LoadTopics(path)) },
-	func(path string) loaded { return made1(progress.LoadGroups(path)) },
-	func(path string) loaded { return made1(progress.LoadDelayOffsets(path)) },
+	func(path string) loaded { return made1(tables.LoadOffsets(path)) },
+	func(path string) loaded { return made1(tables.LoadTopics(path)) },
+	func(path string) loaded { return made1(tables.LoadGroups(path)) },
+	func(path string) loaded { return made1(tables.LoadDelayOffsets(path)) },
 }
 
-func made1[T any](table *T, origin progress.Origin, err error) loaded {
+func made1[T any](table *T, origin tables.Origin, err error) loaded {
 	if err != nil {
 		return loaded{nil, origin, err}
 	}
@@ -90,7 +90,7 @@ func checkChoice(t *testing.T, path string, got, first, second loaded) {
 		if got.err != nil || got.origin.Path != path+".bak" || got.origin.Why == nil || !reflect.DeepEqual(got.table, second.table) {
 			t.Fatalf("the spare copy is good, the file is not (%v), but: %+v", first.err, got)
 		}
-	case !errors.Is(got.err, progress.ErrNoGoodCopy) || errors.Is(got.err, fs.ErrNotExist) || got.table != nil:
+	case !errors.Is(got.err, tables.ErrNoGoodCopy) || errors.Is(got.err, fs.ErrNotExist) || got.table != nil:
 		t.Fatalf("neither copy is good (%v; %v), but: %+v", first.err, second.err, got)
 	}
 	_ = got.origin.String()
@@ -129,7 +129,8 @@ func checkTable(t *testing.T, path string, b []byte, got *loaded) {
 	text, textErr := textfile.Decode(b)
 	if got.err != nil {
 		var corruption *message.CorruptionError
-		if !errors.As(got.err, &corruption) || !errors.Is(got.err, message.ErrCorrupt) || !errors.Is(got.err, progress.ErrNoGoodCopy) ||
+		if !errors.As(got.err, &corruption) || !errors.Is(got.err, message.ErrCorrupt) ||
+			!errors.Is(got.err, tables.ErrNoGoodCopy) ||
 			corruption.File != path || corruption.Offset < 0 || corruption.Offset > int64(len(text)) || got.table != nil {
 			t.Fatalf("%v", got.err)
 		}
@@ -147,19 +148,19 @@ func checkTable(t *testing.T, path string, b []byte, got *loaded) {
 	}
 	top := object(t, std)
 	switch table := got.table.(type) {
-	case *progress.Offsets:
+	case *tables.Offsets:
 		checkOffsets(t, table, got.origin.Skipped, top)
 		checkRest(t, table.Rest, top, "dataVersion", "offsetTable", "groupTopicMap")
 		checkVersion(t, table.Version, top)
-	case *progress.DelayOffsets:
+	case *tables.DelayOffsets:
 		checkDelay(t, table, top)
 		checkRest(t, table.Rest, top, "dataVersion", "offsetTable")
 		checkVersion(t, table.Version, top)
-	case *progress.Topics:
+	case *tables.Topics:
 		checkTopics(t, table, top)
 		checkRest(t, table.Rest, top, "dataVersion", "topicConfigTable")
 		checkVersion(t, table.Version, top)
-	case *progress.Groups:
+	case *tables.Groups:
 		checkGroups(t, table, top)
 		checkRest(t, table.Rest, top, "dataVersion", "subscriptionGroupTable", "forbiddenTable")
 		checkVersion(t, table.Version, top)
@@ -236,7 +237,7 @@ func member(t *testing.T, m map[string]json.RawMessage, name string, value, abse
 	}
 }
 
-func checkVersion(t *testing.T, v progress.DataVersion, top map[string]json.RawMessage) {
+func checkVersion(t *testing.T, v tables.DataVersion, top map[string]json.RawMessage) {
 	t.Helper()
 	m := map[string]json.RawMessage{}
 	if text, ok := top["dataVersion"]; ok && !isNull(text) {
@@ -248,7 +249,7 @@ func checkVersion(t *testing.T, v progress.DataVersion, top map[string]json.RawM
 }
 
 // checkRest checks that exactly the unknown members were kept.
-func checkRest(t *testing.T, rest progress.Members, all map[string]json.RawMessage, known ...string) {
+func checkRest(t *testing.T, rest tables.Members, all map[string]json.RawMessage, known ...string) {
 	t.Helper()
 	kept := map[string]json.RawMessage{}
 	if rest != nil {
@@ -275,7 +276,7 @@ func checkRest(t *testing.T, rest progress.Members, all map[string]json.RawMessa
 	}
 }
 
-func checkOffsets(t *testing.T, table *progress.Offsets, leftOut int, top map[string]json.RawMessage) {
+func checkOffsets(t *testing.T, table *tables.Offsets, leftOut int, top map[string]json.RawMessage) {
 	t.Helper()
 	all := object(t, top["offsetTable"])
 	if len(all) != len(table.Table) {
@@ -283,7 +284,7 @@ func checkOffsets(t *testing.T, table *progress.Offsets, leftOut int, top map[st
 	}
 	for key, queues := range table.Table {
 		topic, group := key.Split()
-		if progress.KeyOf(topic, group) != key || strings.Contains(topic, "@") {
+		if tables.KeyOf(topic, group) != key || strings.Contains(topic, "@") {
 			t.Fatalf("%q is split into %q and %q", key, topic, group)
 		}
 		text, ok := all[string(key)]
@@ -316,7 +317,7 @@ func checkOffsets(t *testing.T, table *progress.Offsets, leftOut int, top map[st
 	}
 }
 
-func checkDelay(t *testing.T, table *progress.DelayOffsets, top map[string]json.RawMessage) {
+func checkDelay(t *testing.T, table *tables.DelayOffsets, top map[string]json.RawMessage) {
 	t.Helper()
 	all := object(t, top["offsetTable"])
 	if len(all) != len(table.Table) {
@@ -329,7 +330,7 @@ func checkDelay(t *testing.T, table *progress.DelayOffsets, top map[string]json.
 	}
 }
 
-func checkTopics(t *testing.T, table *progress.Topics, top map[string]json.RawMessage) {
+func checkTopics(t *testing.T, table *tables.Topics, top map[string]json.RawMessage) {
 	t.Helper()
 	all := object(t, top["topicConfigTable"])
 	if len(all) != len(table.Table) {
@@ -367,7 +368,7 @@ func checkStrings(t *testing.T, got map[string]string, text json.RawMessage) {
 	}
 }
 
-func checkGroups(t *testing.T, table *progress.Groups, top map[string]json.RawMessage) {
+func checkGroups(t *testing.T, table *tables.Groups, top map[string]json.RawMessage) {
 	t.Helper()
 	all := object(t, top["subscriptionGroupTable"])
 	if len(all) != len(table.Table) {

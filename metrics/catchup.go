@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/internal/node/topiclag"
 )
 
 const (
@@ -50,7 +50,7 @@ type sample struct {
 	isConnected bool // a consumer sends heartbeats; only a broker knows that
 }
 
-func sampleOf(l progress.TopicLag, now time.Time, isConnected bool) sample {
+func sampleOf(l topiclag.Sum, now time.Time, isConnected bool) sample {
 	s := sample{at: now, queues: len(l.Queues), isConnected: isConnected}
 	for _, q := range l.Queues {
 		s.offset += q.Offset
@@ -125,7 +125,7 @@ type groupTopic struct{ group, topic string }
 type histories map[groupTopic]*history
 
 // add stores a sample of a group, and returns its history.
-func (all histories) add(l progress.TopicLag, now time.Time, isConnected bool) *history {
+func (all histories) add(l topiclag.Sum, now time.Time, isConnected bool) *history {
 	key := groupTopic{l.Group, l.Topic}
 	h := all[key]
 	if h == nil {

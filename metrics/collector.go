@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/node/router"
+	"github.com/warmlog/warmlog/internal/node/topiclag"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -191,7 +192,7 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	}
 	ofNode, others, err := c.queueLags(context.Background())
 	s.set("consumer_lag_complete", oneIf(err == nil && !c.lacksMaster()))
-	for _, l := range progress.ByTopic(append(ofNode, others...), maxLags) {
+	for _, l := range topiclag.Sums(append(ofNode, others...), maxLags) {
 		s.set("consumer_lag_messages", l.Messages, l.Group, l.Topic)
 	}
 }

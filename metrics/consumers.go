@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/node/router"
+	"github.com/warmlog/warmlog/internal/node/topiclag"
 	"github.com/warmlog/warmlog/internal/node/workgroups"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/progress"
@@ -75,7 +76,7 @@ func (s selection) has(name string) bool {
 	return s.filter == "" || strings.Contains(strings.ToLower(name), s.filter)
 }
 
-func (s selection) includes(l progress.TopicLag, routes []route) bool {
+func (s selection) includes(l topiclag.Sum, routes []route) bool {
 	return s.has(l.Group) || s.has(l.Topic) || slices.ContainsFunc(routes, func(r route) bool {
 		return s.has(r.Node) || string(r.Role) == s.filter || r.Reason == s.filter
 	})
@@ -96,8 +97,8 @@ func (h *handler) addConsumers(ctx context.Context, s *status, workers []workgro
 		routes, s.Readers = h.view.Router.Routes(), new(readers)
 	}
 	routesOf := h.routing(routes, others, workers)
-	rest := progress.TopicLag{Group: progress.Others, Topic: progress.Others}
-	for _, l := range progress.ByTopic(append(ofNode, others...), math.MaxInt) {
+	rest := topiclag.Sum{Group: topiclag.Others, Topic: topiclag.Others}
+	for _, l := range topiclag.Sums(append(ofNode, others...), math.MaxInt) {
 		if l.Messages == 0 && strings.HasPrefix(l.Topic, retryPrefix) {
 			continue
 		}
@@ -139,7 +140,7 @@ func (h *handler) addConsumers(ctx context.Context, s *status, workers []workgro
 // node or broker, of which only work queues have a route.
 func (h *handler) routing(
 	routes *router.Routes, others []progress.Lag, workers []workgroups.Progress,
-) func(progress.TopicLag) []route {
+) func(topiclag.Sum) []route {
 	unrouted := map[groupTopic]bool{}
 	for _, l := range others {
 		unrouted[groupTopic{l.Group, l.Topic}] = true
@@ -148,7 +149,7 @@ func (h *handler) routing(
 	for _, p := range workers {
 		working[groupTopic{p.Lag.Group, p.Lag.Topic}] = true
 	}
-	return func(l progress.TopicLag) []route {
+	return func(l topiclag.Sum) []route {
 		switch pair := (groupTopic{l.Queues[0].Group, l.Queues[0].Topic}); {
 		case unrouted[pair] && working[pair]:
 			return []route{h.routeOfWorkers(routes, l)}
@@ -161,7 +162,7 @@ func (h *handler) routing(
 
 // routeOfWorkers returns the route of a work queue. routes is nil without a node or broker. The lag is then that of a
 // group.Group, which has none at a slave.
-func (h *handler) routeOfWorkers(routes *router.Routes, l progress.TopicLag) route {
+func (h *handler) routeOfWorkers(routes *router.Routes, l topiclag.Sum) route {
 	r := router.Route{Node: string(master), Reason: router.Works}
 	if first := l.Queues[0]; routes != nil {
 		r = routes.OfWorkers(first.Group, first.Topic, first.QueueID)
@@ -172,7 +173,7 @@ func (h *handler) routeOfWorkers(routes *router.Routes, l progress.TopicLag) rou
 }
 
 func (h *handler) addBroadcasts(s *status, routes *router.Routes, wanted selection) {
-	for _, l := range progress.ByTopic(h.view.Broker.Broadcasts(), math.MaxInt) {
+	for _, l := range topiclag.Sums(h.view.Broker.Broadcasts(), math.MaxInt) {
 		its := h.routesOf(routes, l.Queues)
 		s.Readers.add(its[0].Role)
 		if len(s.Broadcasts) < wanted.rows && wanted.includes(l, its) {
@@ -193,7 +194,7 @@ func (r *readers) add(at role) {
 }
 
 // locate returns a consumer with its place in a log that ends at a physical offset.
-func (h *handler) locate(ctx context.Context, l progress.TopicLag, end int64) consumer {
+func (h *handler) locate(ctx context.Context, l topiclag.Sum, end int64) consumer {
 	c, q := consumer{Group: l.Group, Topic: l.Topic, Messages: l.Messages, Position: -1, Diff: -1}, l.Queues[0]
 	physical, stored, err := h.store.Locate(ctx, q.Topic, q.QueueID, q.Offset)
 	if err != nil {

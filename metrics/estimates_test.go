@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/internal/node/topiclag"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -101,7 +101,7 @@ func TestResetBeginsANewEstimate(t *testing.T) {
 func TestHistoriesAreBounded(t *testing.T) {
 	all := histories{}
 	for i := range maxHistories + 10 {
-		all.add(progress.TopicLag{Group: fmt.Sprint(i)}, epoch, false)
+		all.add(topiclag.Sum{Group: fmt.Sprint(i)}, epoch, false)
 	}
 	full := len(all)
 	all.expire(epoch.Add(2 * forgetAfter))

@@ -5,13 +5,13 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/internal/node/lifecycle"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/internal/node/workgroups"
 	"github.com/warmlog/warmlog/internal/store/parts"
-	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -73,7 +73,7 @@ func (n *Node) lifecycleOptions(o Options) lifecycle.Options {
 		MaxOffsetBytes: o.MaxOffsetBytes,
 		Logger:         o.Logger,
 		HasCatalog:     true,
-		Loaded: func(table *offsets.Table, _ *progress.Offsets) error {
+		Loaded: func(table *offsets.Table, _ *tables.Offsets) error {
 			n.offsets = table
 			return nil
 		},

@@ -11,12 +11,12 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
-	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -24,11 +24,11 @@ func (m *member) offsetsPath() string { return filepath.Join(m.dir, "config", "c
 
 // savedOffset returns the offset of the group in the node's file, or -1.
 func (m *member) savedOffset() int64 {
-	saved, _, err := progress.LoadOffsets(m.offsetsPath())
+	saved, _, err := tables.LoadOffsets(m.offsetsPath())
 	if err != nil {
 		return -1
 	}
-	if offset, ok := saved.Table[progress.KeyOf(topic, group)][0]; ok {
+	if offset, ok := saved.Table[tables.KeyOf(topic, group)][0]; ok {
 		return offset
 	}
 	return -1

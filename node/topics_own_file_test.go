@@ -7,19 +7,19 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/node"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // writesTopics replaces topics.json as a program does that keeps its topics with package progress.
 func (m *member) writesTopics(stamps map[string]int64, names ...string) (text []byte) {
 	m.t.Helper()
-	var file progress.Topics
-	file.Table, file.Stamps = map[string]progress.Topic{}, stamps
+	var file tables.Topics
+	file.Table, file.Stamps = map[string]tables.Topic{}, stamps
 	for _, name := range names {
-		file.Table[name] = progress.Topic{Perm: 6, ReadQueues: 1, WriteQueues: 1}
+		file.Table[name] = tables.Topic{Perm: 6, ReadQueues: 1, WriteQueues: 1}
 	}
 	storetest.Must(m.t, os.MkdirAll(filepath.Dir(m.topicsFile()), 0o755))
 	storetest.Must(m.t, os.WriteFile(m.topicsFile(), file.Encode(), 0o644))

@@ -8,11 +8,11 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	workqueue "github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
-	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/schedule"
 )
 
@@ -63,12 +63,12 @@ func TestNumberOfQueuesThatABrokerHasChangedDoesNotBind(t *testing.T) {
 		m.create(node.Topic{Name: topic, Queues: 4})
 		m.close()
 		path := m.dir + "/config/topics.json"
-		table, origin, err := progress.LoadTopics(path)
+		table, origin, err := tables.LoadTopics(path)
 		storetest.Must(t, err)
 		entry := table.Table[topic]
 		entry.ReadQueues, entry.WriteQueues = 2, 2
 		table.Table[topic] = entry
-		storetest.Must(t, progress.NewFile(path, origin).Save(table.Encode()))
+		storetest.Must(t, tables.NewFile(path, origin).Save(table.Encode()))
 		m.open().takesQueue(3, true)
 	})
 }

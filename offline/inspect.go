@@ -11,10 +11,10 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // Info lists the parts of a store. Its JSON is the output of the command inspect.
@@ -197,16 +197,16 @@ func (i *Info) index(index *keyindex.Index) error {
 
 // tables notes the other tables whose backup is read instead of the file. Open notes topics that cannot be read at all.
 func (i *Info) tables(paths layout.Store) error {
-	_, topics, _ := progress.LoadTopics(filepath.Join(paths.Config(), "topics.json"))
-	_, groups, groupsErr := progress.LoadGroups(filepath.Join(paths.Config(), "subscriptionGroup.json"))
-	_, delays, delaysErr := progress.LoadDelayOffsets(filepath.Join(paths.Config(), "delayOffset.json"))
-	for _, origin := range []progress.Origin{topics, groups, delays} {
+	_, topics, _ := tables.LoadTopics(filepath.Join(paths.Config(), "topics.json"))
+	_, groups, groupsErr := tables.LoadGroups(filepath.Join(paths.Config(), "subscriptionGroup.json"))
+	_, delays, delaysErr := tables.LoadDelayOffsets(filepath.Join(paths.Config(), "delayOffset.json"))
+	for _, origin := range []tables.Origin{topics, groups, delays} {
 		if origin.Why != nil {
 			i.Notes = append(i.Notes, origin.String())
 		}
 	}
 	for _, err := range []error{groupsErr, delaysErr} {
-		if errors.Is(err, progress.ErrNoGoodCopy) {
+		if errors.Is(err, tables.ErrNoGoodCopy) {
 			i.Notes = append(i.Notes, err.Error())
 		}
 	}
@@ -214,11 +214,11 @@ func (i *Info) tables(paths layout.Store) error {
 }
 
 func (i *Info) groups(paths layout.Store) error {
-	offsets, origin, err := progress.LoadOffsets(paths.Offsets())
+	offsets, origin, err := tables.LoadOffsets(paths.Offsets())
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
-	case errors.Is(err, progress.ErrNoGoodCopy):
+	case errors.Is(err, tables.ErrNoGoodCopy):
 		i.Notes = append(i.Notes, err.Error())
 		return nil
 	case err != nil:

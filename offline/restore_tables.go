@@ -12,7 +12,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/archived"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/positions"
-	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/internal/files/tables"
 )
 
 // readTables returns the files of the directory config by their names. Topics and groups stay as they are, because
@@ -28,9 +28,9 @@ func (r *Restored) readTables(ctx context.Context, c *archived.Client, root *arc
 		var unusable error
 		switch name {
 		case "topics.json":
-			_, unusable = progress.ParseTopics(name, files[name])
+			_, unusable = tables.ParseTopics(name, files[name])
 		case "subscriptionGroup.json":
-			_, unusable = progress.ParseGroups(name, files[name])
+			_, unusable = tables.ParseGroups(name, files[name])
 		case "consumerOffset.json":
 			files[name], unusable = r.fitOffsets(name, files[name], root)
 		}
@@ -45,11 +45,11 @@ func (r *Restored) readTables(ctx context.Context, c *archived.Client, root *arc
 // fitOffsets returns a table of offsets for the restored log. It keeps only the offsets: with the epochs and physical
 // offsets of the lost log, a node would take them back as it does after a fail-over.
 func (r *Restored) fitOffsets(name string, text []byte, root *archived.Root) ([]byte, error) {
-	saved, err := progress.ParseOffsets(name, text)
+	saved, err := tables.ParseOffsets(name, text)
 	if err != nil {
 		return nil, err
 	}
-	table := positions.Of(progress.NewConsumers(saved))
+	table := tables.NewConsumers(saved)
 	entries := map[positions.Key]positions.Entry{}
 	for _, e := range table.Find(func(positions.Entry) bool { return true }) {
 		entries[e.Key] = e
@@ -74,12 +74,12 @@ func (r *Restored) fitOffsets(name string, text []byte, root *archived.Root) ([]
 	}
 	r.Lacks = append(r.Lacks, slices.Sorted(maps.Keys(lacks))...)
 	saved.Rest = nil
-	return progress.NewConsumers(saved).Offsets().Encode(), nil // or it would pass for a file of RocketMQ
+	return tables.NewConsumers(saved).Offsets().Encode(), nil // or it would pass for a file of RocketMQ
 }
 
 func writeTables(paths layout.Store, files map[string][]byte) error {
 	for _, name := range slices.Sorted(maps.Keys(files)) {
-		file := progress.NewFile(filepath.Join(paths.Config(), name), progress.Origin{})
+		file := tables.NewFile(filepath.Join(paths.Config(), name), tables.Origin{})
 		if err := file.Save(files[name]); err != nil {
 			return err
 		}

@@ -13,13 +13,13 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/archive"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
 	"github.com/warmlog/warmlog/offline"
-	"github.com/warmlog/warmlog/progress"
 )
 
 func archivedIn(bucket string) warmlog.Options {
@@ -50,7 +50,7 @@ func mustRestore(t *testing.T, bucket, head string) (string, *offline.Restored) 
 func archiveWithOffsets(t *testing.T, text string) (bucket string) {
 	dir, bucket := t.TempDir(), t.TempDir()
 	s := storetest.Create(t, dir, archivedIn(bucket))
-	storetest.Must(t, progress.NewFile(layout.Store(dir).Offsets(), progress.Origin{}).Save([]byte(text)))
+	storetest.Must(t, tables.NewFile(layout.Store(dir).Offsets(), tables.Origin{}).Save([]byte(text)))
 	storetest.Append(t, s, "orders", 0, 0, 10)
 	waitfor.Call(t, "the upload", s.FlushArchive)
 	storetest.Must(t, s.Close())

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/files/tables"
 )
 
 // Bookmark keeps the position of one reader in a file, so that the reader can resume after a crash or a power cut. T is
@@ -37,7 +38,7 @@ const bookmarkInterval = 200 * time.Millisecond
 // flush, if not nil, makes the reader's output durable, like the Sync method of a file. It is called before each save,
 // on any goroutine, so the saved position is never ahead of the output. Once it has failed, nothing is saved any more.
 func OpenBookmark[T comparable](path string, flush func() error) (*Bookmark[T], error) {
-	b := &Bookmark[T]{file: layout.Sealed{Path: path, Name: "position", Kind: ErrContent}, flush: flush}
+	b := &Bookmark[T]{file: layout.Sealed{Path: path, Name: "position", Kind: tables.ErrContent}, flush: flush}
 	if err := b.file.Read(&b.saved); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}

@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/testing/testport"
-	"github.com/warmlog/warmlog/progress"
 )
 
-func actingSlave(id, epoch int64, topics map[string]progress.Topic) Registration {
+func actingSlave(id, epoch int64, topics map[string]tables.Topic) Registration {
 	r := Registration{Name: "a", ID: id, Address: fmt.Sprint("slave", id), Topics: topics, ActingMaster: true}
 	r.Version.StateVersion = epoch
 	return r

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/internal/files/tables"
 )
 
 // register handles REGISTER_BROKER. The answer has the ordered topics, and for a slave the addresses of its master.
@@ -84,7 +84,7 @@ func (s *Server) version(r *remoting.Request, answer *remoting.Command) {
 		return
 	}
 	var asked struct{ Counter, StateVersion, Timestamp int64 }
-	changed := json.Unmarshal(r.Body, &asked) != nil || progress.DataVersion(asked) != known
+	changed := json.Unmarshal(r.Body, &asked) != nil || tables.DataVersion(asked) != known
 	answer.Fields.Set("changed", strconv.FormatBool(changed))
 	s.Table.Heartbeat(name, address, time.Now())
 	answer.Body, _ = json.Marshal(map[string]int64{ // cannot fail

@@ -12,9 +12,9 @@ import (
 
 	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // operator is a connection to a server.
@@ -79,7 +79,7 @@ func (o operator) put(want int32, namespace, key, value string) {
 }
 
 func master(cluster, name string) Registration {
-	topics := map[string]progress.Topic{"Orders": {Perm: 6}, "Archive": {Perm: 4}}
+	topics := map[string]tables.Topic{"Orders": {Perm: 6}, "Archive": {Perm: 4}}
 	return Registration{Cluster: cluster, Name: name, Address: name + ":1", Topics: topics}
 }
 
@@ -92,7 +92,7 @@ func TestDrainOutlastsRegistrations(t *testing.T) {
 		t.Errorf("%q topics are drained, want 2", n)
 	}
 	o.wantPerms("Orders", "a:4 b:6")
-	a.Topics["New"], a.Version.Counter = progress.Topic{Perm: 7}, 1
+	a.Topics["New"], a.Version.Counter = tables.Topic{Perm: 7}, 1
 	o.register(a)
 	o.register(Registration{Cluster: "c", Name: "a", ID: 1, Address: "slave:1"})
 	o.wantPerms("Orders", "a:4 b:6")

@@ -7,15 +7,15 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // registrar registers a broker whose topics the test changes.
-func registrar(t testing.TB, servers ...string) (r *Registrar, set func(topics map[string]progress.Topic)) {
+func registrar(t testing.TB, servers ...string) (r *Registrar, set func(topics map[string]tables.Topic)) {
 	var current atomic.Pointer[Registration]
-	set = func(topics map[string]progress.Topic) {
+	set = func(topics map[string]tables.Topic) {
 		current.Store(&Registration{Cluster: "c", Name: "b", Address: "127.0.0.1:1", Topics: topics})
 	}
 	set(nil)

@@ -15,7 +15,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/base/fastjson"
-	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/internal/files/tables"
 )
 
 // ErrRegistration is returned for a registration that cannot be decoded.
@@ -48,7 +48,7 @@ func (r *Registration) command() *remoting.Command {
 	if r.Expiry > 0 {
 		c.Fields.Set("heartbeatTimeoutMillis", strconv.FormatInt(r.Expiry.Milliseconds(), 10))
 	}
-	topics := progress.Topics{Configs: progress.Configs[progress.Topic]{Version: r.Version, Table: r.Topics}}
+	topics := tables.Topics{Configs: tables.Configs[tables.Topic]{Version: r.Version, Table: r.Topics}}
 	w := fastjson.Writer{}
 	w.Object(func() {
 		w.Name("filterServerList")
@@ -106,7 +106,7 @@ func decodeRegistration(c *remoting.Command) (*Registration, error) {
 	if len(c.Body) == 0 {
 		return r, nil
 	}
-	var topics *progress.Topics
+	var topics *tables.Topics
 	if compressed, _ := c.Fields.Get("compressed"); compressed == "true" {
 		topics, err = decodeCompressed(c.Body, maxBody)
 	} else {
@@ -130,7 +130,7 @@ func tooManyTopics(topics int) error {
 }
 
 // decodeJSON decodes the topics of a body in JSON, and the names of deleted ones.
-func decodeJSON(body []byte) (topics *progress.Topics, deleted []string, err error) {
+func decodeJSON(body []byte) (topics *tables.Topics, deleted []string, err error) {
 	if n := bytes.Count(body, []byte{'{'}); n > 2*maxTopics { // a topic is an object with another one
 		return nil, nil, tooManyTopics(n / 2)
 	}
@@ -153,7 +153,7 @@ func decodeJSON(body []byte) (topics *progress.Topics, deleted []string, err err
 			return nil, nil, err
 		}
 	}
-	topics, err = progress.ParseTopics("registration", all.Topics)
+	topics, err = tables.ParseTopics("registration", all.Topics)
 	return topics, deleted, err
 }
 
@@ -161,7 +161,7 @@ func decodeJSON(body []byte) (topics *progress.Topics, deleted []string, err err
 // Each text follows its length. Source: RegisterBrokerBody.
 //
 //	name readQueues writeQueues perm filterType {attributes}      4.9: without attributes
-func decodeCompressed(body []byte, limit int64) (*progress.Topics, error) {
+func decodeCompressed(body []byte, limit int64) (*tables.Topics, error) {
 	z, err := zlib.NewReader(bytes.NewReader(body))
 	if err != nil {
 		return nil, err
@@ -188,8 +188,8 @@ func decodeCompressed(body []byte, limit int64) (*progress.Topics, error) {
 	if err != nil {
 		return nil, err
 	}
-	topics := &progress.Topics{}
-	topics.Table = map[string]progress.Topic{}
+	topics := &tables.Topics{}
+	topics.Table = map[string]tables.Topic{}
 	if err := json.Unmarshal(version, &topics.Version); err != nil {
 		return nil, err
 	}
@@ -209,7 +209,7 @@ func decodeCompressed(body []byte, limit int64) (*progress.Topics, error) {
 		if len(part) < 5 {
 			return nil, fmt.Errorf("a topic has %d parts instead of 5 or 6", len(part))
 		}
-		var topic progress.Topic
+		var topic tables.Topic
 		for i, dst := range []*int32{&topic.ReadQueues, &topic.WriteQueues, &topic.Perm} {
 			n, err := strconv.ParseInt(part[i+1], 10, 32)
 			if err != nil {

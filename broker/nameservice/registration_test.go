@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/internal/files/tables"
 )
 
 func compressed(t testing.TB, text []byte) []byte {
@@ -40,7 +40,10 @@ func compressedBody(t testing.TB) []byte {
 }
 
 func TestRegistrationIsDecodedInBothForms(t *testing.T) {
-	want := &Registration{Cluster: "c", Name: "a", Address: "m:1", Topics: orders(4), Expiry: time.Second, Version: progress.DataVersion{Counter: 3}}
+	want := &Registration{
+		Cluster: "c", Name: "a", Address: "m:1", Topics: orders(4), Expiry: time.Second,
+		Version: tables.DataVersion{Counter: 3},
+	}
 	got, err := decodeRegistration(want.command())
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("JSON: %+v %v", got, err)

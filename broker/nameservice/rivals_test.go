@@ -9,11 +9,11 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/base/fault"
 	"github.com/warmlog/warmlog/internal/base/private"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // The addresses of two brokers. No test connects with them.
@@ -22,7 +22,7 @@ const firstBroker, secondBroker = "127.0.0.1:1", "127.0.0.1:2"
 // claimant keeps a broker with the name "b" registered.
 func claimant(t *testing.T, server, address string, id, epoch int64) *Registrar {
 	registration := &Registration{
-		Cluster: "c", Name: "b", ID: id, Address: address, Version: progress.DataVersion{StateVersion: epoch},
+		Cluster: "c", Name: "b", ID: id, Address: address, Version: tables.DataVersion{StateVersion: epoch},
 	}
 	current := func() *Registration { return registration }
 	r := NewRegistrar(RegistrarOptions{Servers: []string{server}, Current: current})

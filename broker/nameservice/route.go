@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/warmlog/warmlog/internal/base/fastjson"
-	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/internal/files/tables"
 )
 
 func writeBroker(w *fastjson.Writer, b *Brokers) {
@@ -50,7 +50,7 @@ const permWrite = 2
 
 // addActingMasters gives the id 0 to a slave where there is no master, and removes the permission to write. Unlike in
 // RocketMQ the slave keeps its own id, too, which its answers to pulls suggest.
-func addActingMasters(list []Brokers, topics []progress.Topic) {
+func addActingMasters(list []Brokers, topics []tables.Topic) {
 	for i, b := range list {
 		if b.ActingMaster != "" {
 			b.Addresses[masterID] = b.ActingMaster
@@ -60,7 +60,7 @@ func addActingMasters(list []Brokers, topics []progress.Topic) {
 }
 
 // isWritable reports whether producers find a queue in a route.
-func isWritable(list []Brokers, topics []progress.Topic) bool {
+func isWritable(list []Brokers, topics []tables.Topic) bool {
 	for i, b := range list {
 		if b.Addresses[masterID] != "" && topics[i].Perm&permWrite != 0 {
 			return true
@@ -71,7 +71,7 @@ func isWritable(list []Brokers, topics []progress.Topic) bool {
 
 // routeBody returns the answer to GET_ROUTEINFO_BY_TOPIC. Clients before 4.9.4 read integer keys only without quotes,
 // later ones also with quotes.
-func routeBody(list []Brokers, topics []progress.Topic, quoted bool) []byte {
+func routeBody(list []Brokers, topics []tables.Topic, quoted bool) []byte {
 	w := &fastjson.Writer{Quoted: quoted}
 	w.Object(func() {
 		w.Name("brokerDatas")

@@ -7,9 +7,9 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // countingServer is a name server with a configuration. It reports the number of topics of each registration.
@@ -31,16 +31,16 @@ func TestBrokerWithManyTopicsRegistersOnlyChangedOnes(t *testing.T) {
 	keeping, toKeeping := countingServer(t, "deleteTopicWithBrokerRegistration=false\n")
 	deleting, toDeleting := countingServer(t, "deleteTopicWithBrokerRegistration=true\n")
 	var mu sync.Mutex
-	topics := map[string]progress.Topic{}
+	topics := map[string]tables.Topic{}
 	add := func() {
 		mu.Lock()
 		defer mu.Unlock()
-		topics[fmt.Sprint("T", len(topics))] = progress.Topic{}
+		topics[fmt.Sprint("T", len(topics))] = tables.Topic{}
 	}
 	current := func() *Registration {
 		mu.Lock()
 		defer mu.Unlock()
-		version := progress.DataVersion{Counter: int64(len(topics))}
+		version := tables.DataVersion{Counter: int64(len(topics))}
 		return &Registration{Name: "b", Address: "127.0.0.1:1", Version: version, Topics: maps.Clone(topics)}
 	}
 	changes := func(since *Registration) *Registration {

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/testing/testport"
-	"github.com/warmlog/warmlog/progress"
 )
 
 func TestOneConnectionLeavesRoomForOtherBrokers(t *testing.T) {
@@ -22,7 +22,7 @@ func TestOneConnectionLeavesRoomForOtherBrokers(t *testing.T) {
 		s.Table.mu.Unlock()
 		register := func(conn *remoting.Conn, name string) *remoting.Command {
 			r := Registration{Cluster: "c", Name: name, Address: name + ":1"}
-			r.Topics = map[string]progress.Topic{"T": {}}
+			r.Topics = map[string]tables.Topic{"T": {}}
 			return ask(t, conn, r.command())
 		}
 		greedy, n := dial(t, address), 0

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/internal/quota"
-	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/internal/files/tables"
 )
 
 // Expiry is how long a broker stays in the routes after its last registration, unless the registration has another time.
@@ -27,10 +27,10 @@ type Registration struct {
 	Address string        // for clients
 	HA      string        // for slaves
 	Expiry  time.Duration // 0: [Expiry]
-	Version progress.DataVersion
+	Version tables.DataVersion
 	// Topics of a master are added to the routes. Those that are not in it stay, unless the next fields remove them.
 	// Those of a slave with ActingMaster replace its earlier ones, and count only while there is no master.
-	Topics map[string]progress.Topic
+	Topics map[string]tables.Topic
 	// AllTopics removes the topics that a master lacks in Topics from the routes of its group. Deleted does so for
 	// single topics. RocketMQ's name servers ignore both.
 	AllTopics bool
@@ -62,19 +62,19 @@ type Table struct {
 // group has the brokers with the same name.
 type group struct {
 	cluster string
-	brokers map[int64]*broker         // by id
-	topics  map[string]progress.Topic // of masters
-	isOwn   bool                      // a master has registered with AllTopics
-	drained bool                      // see Table.setDrained
+	brokers map[int64]*broker       // by id
+	topics  map[string]tables.Topic // of masters
+	isOwn   bool                    // a master has registered with AllTopics
+	drained bool                    // see Table.setDrained
 }
 
 type broker struct {
 	address, ha string
 	seen        time.Time // last registration or heartbeat
 	expiry      time.Duration
-	version     progress.DataVersion
-	acting      bool                      // see Registration.ActingMaster
-	topics      map[string]progress.Topic // of a slave that can act as the master
+	version     tables.DataVersion
+	acting      bool                    // see Registration.ActingMaster
+	topics      map[string]tables.Topic // of a slave that can act as the master
 }
 
 func (b *broker) alive(now time.Time) bool { return now.Sub(b.seen) < b.expiry }
@@ -91,7 +91,7 @@ func (t *Table) register(r *Registration, now time.Time, own []brokerKey) (Regis
 	defer t.mu.Unlock()
 	g := t.groups[r.Name]
 	if g == nil {
-		g = &group{brokers: map[int64]*broker{}, topics: map[string]progress.Topic{}}
+		g = &group{brokers: map[int64]*broker{}, topics: map[string]tables.Topic{}}
 	}
 	if err := t.checkRoomLocked(g, r, own); err != nil {
 		return Registered{}, err
@@ -140,13 +140,13 @@ func (g *group) register(r *Registration, now time.Time) {
 }
 
 // routeOf returns the settings of a topic that routes have.
-func routeOf(t progress.Topic) progress.Topic {
-	return progress.Topic{Perm: t.Perm, ReadQueues: t.ReadQueues, WriteQueues: t.WriteQueues, SysFlag: t.SysFlag}
+func routeOf(t tables.Topic) tables.Topic {
+	return tables.Topic{Perm: t.Perm, ReadQueues: t.ReadQueues, WriteQueues: t.WriteQueues, SysFlag: t.SysFlag}
 }
 
 // readOnly returns the routes of topics without the permission to write.
-func readOnly(topics map[string]progress.Topic) map[string]progress.Topic {
-	routes := make(map[string]progress.Topic, len(topics))
+func readOnly(topics map[string]tables.Topic) map[string]tables.Topic {
+	routes := make(map[string]tables.Topic, len(topics))
 	for name, topic := range topics {
 		topic.Perm &^= permWrite
 		routes[name] = routeOf(topic)
@@ -237,7 +237,7 @@ func (t *Table) Heartbeat(name, address string, now time.Time) bool {
 }
 
 // Version returns the version of a broker's topics in its last registration. ok is false for an unknown broker.
-func (t *Table) Version(name, address string) (v progress.DataVersion, ok bool) {
+func (t *Table) Version(name, address string) (v tables.DataVersion, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if b := t.findLocked(name, address); b != nil {
@@ -397,7 +397,7 @@ type Brokers struct {
 
 // Brokers returns the brokers that have a topic, sorted by name, with the configuration of the topic at each name. An
 // empty topic selects all brokers.
-func (t *Table) Brokers(topic string) (list []Brokers, topics []progress.Topic) {
+func (t *Table) Brokers(topic string) (list []Brokers, topics []tables.Topic) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(t.groups)) {

@@ -5,14 +5,18 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"go.uber.org/goleak"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func orders(queues int32) map[string]progress.Topic {
-	return map[string]progress.Topic{"Orders": {Perm: 6, ReadQueues: queues, WriteQueues: queues, FilterType: "SINGLE_TAG", Attributes: map[string]string{}}}
+func orders(queues int32) map[string]tables.Topic {
+	return map[string]tables.Topic{
+		"Orders": {
+			Perm: 6, ReadQueues: queues, WriteQueues: queues, FilterType: "SINGLE_TAG", Attributes: map[string]string{},
+		},
+	}
 }
 
 // routes is a table whose clock is set by the test.

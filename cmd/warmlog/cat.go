@@ -12,8 +12,8 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/progress"
 )
 
 type catFlags struct {
@@ -155,7 +155,7 @@ func (p *printer) queues(ctx context.Context, store *warmlog.Store, f *catFlags,
 // failure, because the store creates a queue with its first message. Only a broker lists its topics before.
 func (a *app) noteAbsentQueue(store *warmlog.Store, topic string, id int32) {
 	var queues int32
-	if topics, _, err := progress.LoadTopics(layout.Store(store.Dir()).Topics()); err == nil {
+	if topics, _, err := tables.LoadTopics(layout.Store(store.Dir()).Topics()); err == nil {
 		queues = max(topics.Table[topic].ReadQueues, topics.Table[topic].WriteQueues)
 	}
 	hasOther := slices.ContainsFunc(store.Queues(), func(q consumequeue.Named) bool { return q.Topic == topic })

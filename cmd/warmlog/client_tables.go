@@ -5,11 +5,11 @@ import (
 	"fmt"
 
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/internal/files/tables"
 )
 
 // topic returns the settings of a topic. The refusal for an unknown one has the code TopicNotExist.
-func (c *client) topic(name string) (progress.Topic, error) {
+func (c *client) topic(name string) (tables.Topic, error) {
 	request := newRequest(remoting.GetTopicConfig, nil)
 	request.Fields.Set("topic", name)
 	answer, err := c.ask(request)
@@ -17,23 +17,23 @@ func (c *client) topic(name string) (progress.Topic, error) {
 		err = &refusal{remoting.TopicNotExist, fmt.Sprintf("topic %s does not exist at %s", name, c.address)}
 	}
 	if err != nil {
-		return progress.Topic{}, err
+		return tables.Topic{}, err
 	}
 	quoted, _ := json.Marshal(name) // encoding a string never fails
-	topics, err := progress.ParseTopics("topic", fmt.Appendf(nil, `{"topicConfigTable":{%s:%s}}`, quoted, answer.Body))
+	topics, err := tables.ParseTopics("topic", fmt.Appendf(nil, `{"topicConfigTable":{%s:%s}}`, quoted, answer.Body))
 	if err != nil {
-		return progress.Topic{}, c.malformed(err)
+		return tables.Topic{}, c.malformed(err)
 	}
 	return topics.Table[name], nil
 }
 
 // topics returns all topics by name.
-func (c *client) topics() (map[string]progress.Topic, error) {
+func (c *client) topics() (map[string]tables.Topic, error) {
 	answer, err := c.ask(newRequest(remoting.GetAllTopicConfig, nil))
 	if err != nil {
 		return nil, err
 	}
-	topics, err := progress.ParseTopics("topics", answer.Body)
+	topics, err := tables.ParseTopics("topics", answer.Body)
 	if err != nil {
 		return nil, c.malformed(err)
 	}
@@ -41,12 +41,12 @@ func (c *client) topics() (map[string]progress.Topic, error) {
 }
 
 // groups returns all groups by name. The request for a single group would create an unknown one.
-func (c *client) groups() (map[string]progress.Group, error) {
+func (c *client) groups() (map[string]tables.Group, error) {
 	answer, err := c.ask(newRequest(remoting.GetAllGroupConfig, nil))
 	if err != nil {
 		return nil, err
 	}
-	groups, err := progress.ParseGroups("groups", answer.Body)
+	groups, err := tables.ParseGroups("groups", answer.Body)
 	if err != nil {
 		return nil, c.malformed(err)
 	}

@@ -116,8 +116,8 @@ func readOffsets(ctx context.Context, store *warmlog.Store) ([]offline.GroupInfo
 		return nil, err
 	}
 	groups := []offline.GroupInfo{}
-	for _, l := range table.Current().Lags(func(string, int32) (int64, bool) { return 0, true }) {
-		groups = append(groups, offline.GroupInfo{Group: l.Group, Topic: l.Topic, QueueID: l.QueueID, Offset: l.Offset})
+	for k, offset := range table.Current().All() {
+		groups = append(groups, offline.GroupInfo{Group: k.Group, Topic: k.Topic, QueueID: k.Queue, Offset: offset})
 	}
 	slices.SortFunc(groups, func(a, b offline.GroupInfo) int {
 		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.QueueID, b.QueueID))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/node/topiclag"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -109,7 +110,7 @@ func (f *lagsFlags) sum(lags []progress.Lag) (sums []lagJSON) {
 		selected := slices.DeleteFunc(slices.Clone(lags), func(l progress.Lag) bool {
 			return l.WorkQueue != isWork || !f.selects(l.Group, l.Topic)
 		})
-		for _, t := range progress.ByTopic(selected, math.MaxInt) {
+		for _, t := range topiclag.Sums(selected, math.MaxInt) {
 			sum := lagJSON{Group: t.Group, Topic: t.Topic, WorkQueue: isWork, Lag: t.Messages}
 			sum.WithoutMaster = f.withoutMaster
 			for _, q := range t.Queues {

@@ -9,11 +9,12 @@ import (
 
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/base/fastjson"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/progress"
 )
 
-// offsetTable has the offsets of a broker by queue, as progress.Offsets.Table does.
-type offsetTable map[progress.Key]map[int32]int64
+// offsetTable has the offsets of a broker by queue, as tables.Offsets.Table does.
+type offsetTable map[tables.Key]map[int32]int64
 
 // lagsAtBroker prints the lags at a running broker. It asks for each group by itself, because the one answer of
 // GET_BROKER_CONSUME_STATS exceeds a frame with some thousand groups.
@@ -40,7 +41,7 @@ func (a *app) lagsAtBroker(c *client, f *lagsFlags) error {
 	}
 	lags, err := c.lagsOfGroups(topics)
 	lags = slices.DeleteFunc(lags, func(l progress.Lag) bool { // as on the status page and in the metrics
-		_, hasOffset := table[progress.KeyOf(l.Topic, l.Group)][l.QueueID]
+		_, hasOffset := table[tables.KeyOf(l.Topic, l.Group)][l.QueueID]
 		return !hasOffset && (l.Messages() == 0 || c.skipsQueue(l))
 	})
 	return a.printLags(f, lags, err)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/node/workgroups"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -53,7 +54,7 @@ func (a *app) readProgress(
 // mergePops treats the work queues in the store of a broker, and returns the others. A group that pops is a work queue
 // whose offset follows its oldest unacknowledged message. After a kill, the saved offset is older than the journal.
 func mergePops(
-	table *progress.Consumers, committed []progress.Lag, workers []workgroups.Progress,
+	table *tables.Consumers, committed []progress.Lag, workers []workgroups.Progress,
 ) (others []workgroups.Progress) {
 	lags := map[offsets.Position]*progress.Lag{}
 	for i, l := range committed {

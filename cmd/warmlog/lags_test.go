@@ -12,10 +12,10 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/testing/fixtures"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/node"
-	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/schedule"
 )
 
@@ -50,9 +50,9 @@ func TestLagsOfAKilledNodeAreThoseOfTheRunningOne(t *testing.T) {
 	storetest.Must(t, n.FlushOffsets(ctx))
 
 	killed := storetest.CopyRunning(t, dir)
-	saved, _, err := progress.LoadOffsets(layout.Store(killed).Offsets())
+	saved, _, err := tables.LoadOffsets(layout.Store(killed).Offsets())
 	storetest.Must(t, err)
-	if saved.Table[progress.KeyOf("orders", "audit")] != nil {
+	if saved.Table[tables.KeyOf("orders", "audit")] != nil {
 		t.Fatalf("the file has %+v, but one commit should be only in the log", saved.Table)
 	}
 	before := storetest.Tree(t, killed)

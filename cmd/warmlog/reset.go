@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -177,7 +178,7 @@ func (c *client) checkOffsets(name string, offsets []queueOffset) error {
 	return nil
 }
 
-func checkQueue(name string, topic *progress.Topic, queue int32) error {
+func checkQueue(name string, topic *tables.Topic, queue int32) error {
 	if queues := max(topic.ReadQueues, topic.WriteQueues); queue >= queues {
 		return fmt.Errorf("topic %s has no queue %d, but %d queues", name, queue, queues)
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/broker/typed"
-	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/internal/files/tables"
 )
 
 // The permissions of a topic. Source: PermName.
@@ -106,7 +106,7 @@ type topicJSON struct {
 	Attributes  map[string]string `json:"attributes,omitempty"`
 }
 
-func (a *app) printTopics(topics map[string]progress.Topic) error {
+func (a *app) printTopics(topics map[string]tables.Topic) error {
 	var rows []topicJSON
 	for _, name := range slices.Sorted(maps.Keys(topics)) {
 		t := topics[name]
@@ -168,7 +168,7 @@ func (f *topicFlags) check(changed func(name string) bool) error {
 }
 
 // apply returns a topic with the flags that were given, and the change of its attributes in the form of a request.
-func (f *topicFlags) apply(t progress.Topic, changed func(name string) bool) (_ progress.Topic, attributes string) {
+func (f *topicFlags) apply(t tables.Topic, changed func(name string) bool) (_ tables.Topic, attributes string) {
 	if changed("queues") {
 		t.ReadQueues, t.WriteQueues = f.queues, f.queues
 	}
@@ -218,7 +218,7 @@ func (a *app) runCreateTopic(c *client, name string, f *topicFlags, changed func
 	old, err := c.topic(name)
 	isNew := isRefusal(err, remoting.TopicNotExist)
 	if isNew {
-		old = progress.Topic{ReadQueues: f.queues, WriteQueues: f.queues, Perm: f.perm, FilterType: "SINGLE_TAG"}
+		old = tables.Topic{ReadQueues: f.queues, WriteQueues: f.queues, Perm: f.perm, FilterType: "SINGLE_TAG"}
 	} else if err != nil {
 		return err
 	}
@@ -270,7 +270,7 @@ access control the user needs Create and Get on the topic.`,
 }
 
 // setTopic creates or replaces a topic, and prints it.
-func (a *app) setTopic(c *client, name string, t *progress.Topic, attributes string) error {
+func (a *app) setTopic(c *client, name string, t *tables.Topic, attributes string) error {
 	request := newRequest(remoting.UpdateAndCreateTopic, nil)
 	request.Fields.Set("topic", name)
 	request.Fields.Set("defaultTopic", templateTopic)
@@ -288,7 +288,7 @@ func (a *app) setTopic(c *client, name string, t *progress.Topic, attributes str
 	if err != nil {
 		return err
 	}
-	return a.printTopics(map[string]progress.Topic{name: stored})
+	return a.printTopics(map[string]tables.Topic{name: stored})
 }
 
 func (a *app) deleteTopic() *cobra.Command {

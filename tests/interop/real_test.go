@@ -13,10 +13,10 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -92,7 +92,9 @@ func fill(t testing.TB, names string) {
 }
 
 // tablesOf returns the tables that slaves copy from a broker.
-func tablesOf(t testing.TB, address string) (topics *progress.Topics, groups *progress.Groups, offsets *progress.Offsets, delays *progress.DelayOffsets) {
+func tablesOf(
+	t testing.TB, address string,
+) (topics *tables.Topics, groups *tables.Groups, offsets *tables.Offsets, delays *tables.DelayOffsets) {
 	t.Helper()
 	get := func(code int32) []byte {
 		a := ask(t, address, code, "")
@@ -102,13 +104,13 @@ func tablesOf(t testing.TB, address string) (topics *progress.Topics, groups *pr
 		return a.Body
 	}
 	var err error
-	topics, err = progress.ParseTopics(address, get(remoting.GetAllTopicConfig))
+	topics, err = tables.ParseTopics(address, get(remoting.GetAllTopicConfig))
 	must(t, err)
-	groups, err = progress.ParseGroups(address, get(remoting.GetAllGroupConfig))
+	groups, err = tables.ParseGroups(address, get(remoting.GetAllGroupConfig))
 	must(t, err)
-	offsets, err = progress.ParseOffsets(address, get(remoting.GetAllConsumerOffset))
+	offsets, err = tables.ParseOffsets(address, get(remoting.GetAllConsumerOffset))
 	must(t, err)
-	delays, err = progress.ParseDelayOffsets(address, get(remoting.GetAllDelayOffset))
+	delays, err = tables.ParseDelayOffsets(address, get(remoting.GetAllDelayOffset))
 	must(t, err)
 	return topics, groups, offsets, delays
 }
@@ -117,7 +119,7 @@ func tablesOf(t testing.TB, address string) (topics *progress.Topics, groups *pr
 func progressOf(t testing.TB, address, topic, group string) (n int64) {
 	t.Helper()
 	_, _, all, _ := tablesOf(t, address)
-	for _, offset := range all.Table[progress.KeyOf(topic, group)] {
+	for _, offset := range all.Table[tables.KeyOf(topic, group)] {
 		n += offset
 	}
 	return n

@@ -8,7 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/internal/node/topiclag"
 )
 
 // Subscription returns the filter of a group for a topic, and its version, a time of the client's clock.
@@ -120,7 +120,7 @@ type MemberKind struct {
 }
 
 // CountMembers returns the number of members of each kind. In the order of their names, the groups after the first
-// maxGroups share the name [progress.Others].
+// maxGroups share the name [topiclag.Others].
 func (c *Consumers) CountMembers(maxGroups int) map[MemberKind]int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -128,7 +128,7 @@ func (c *Consumers) CountMembers(maxGroups int) map[MemberKind]int64 {
 	for i, name := range slices.Sorted(maps.Keys(c.groups)) {
 		g := c.groups[name]
 		if i >= maxGroups {
-			name = progress.Others
+			name = topiclag.Others
 		}
 		for _, m := range g.members {
 			counts[MemberKind{name, m.Language.String(), m.Version, g.consumeType}]++

@@ -8,12 +8,12 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/internal/metadata"
 	"github.com/warmlog/warmlog/broker/internal/traffic"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/lifecycle"
 	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
-	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -60,7 +60,7 @@ func TestTopicsAreSentBothWaysAndSaved(t *testing.T) {
 		storetest.Must(t, err)
 		path := filepath.Join(pair[1].node.Store().Dir(), "config", "topics.json")
 		waitfor.Equal(t, "the saved queues of "+topic, 3, func() int32 {
-			saved, _, err := progress.LoadTopics(path)
+			saved, _, err := tables.LoadTopics(path)
 			if err != nil {
 				return 0
 			}

@@ -7,8 +7,8 @@ import (
 
 	"github.com/warmlog/warmlog/broker/internal/metadata"
 	"github.com/warmlog/warmlog/broker/internal/settings"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/router"
-	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -148,7 +148,7 @@ func (c *Cluster) shareUsers() {
 // offerTables sends the stored topics and groups. Their version is the time of the last change. So a starting master
 // whose tables are older, or were lost, has the newer ones before it accepts messages.
 func (c *Cluster) offerTables() {
-	offer := func(name string, v progress.DataVersion, data []byte) {
+	offer := func(name string, v tables.DataVersion, data []byte) {
 		version := max(1, v.Timestamp*int64(time.Millisecond))
 		c.replication.SetDocument(replication.Document{Name: name, Version: version, Data: data})
 	}

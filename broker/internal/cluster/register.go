@@ -9,7 +9,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/internal/base/wake"
-	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/routing"
 )
 
@@ -25,7 +25,7 @@ func (c *Cluster) registration() *nameservice.Registration {
 	}
 	leads := c.router.Leads() // a master that starts may still lack the topics of its slaves
 	c.settings.Prepare(c.ctx)
-	r := c.registrationWith(func() progress.Configs[progress.Topic] { return c.o.Tables.Snapshot().Topics.Configs })
+	r := c.registrationWith(func() tables.Configs[tables.Topic] { return c.o.Tables.Snapshot().Topics.Configs })
 	r.AllTopics = leads && r.ID == routing.MasterID
 	return r
 }
@@ -34,7 +34,7 @@ func (c *Cluster) registration() *nameservice.Registration {
 // if more may have changed.
 func (c *Cluster) registrationSince(last *nameservice.Registration) *nameservice.Registration {
 	changed, ok := c.o.Tables.TopicsSince(last.Version)
-	r := c.registrationWith(func() progress.Configs[progress.Topic] { return changed })
+	r := c.registrationWith(func() tables.Configs[tables.Topic] { return changed })
 	if !ok || r.ID != routing.MasterID || last.ID != r.ID || last.Version.StateVersion != r.Version.StateVersion {
 		return nil
 	}
@@ -47,7 +47,7 @@ func (c *Cluster) registrationSince(last *nameservice.Registration) *nameservice
 }
 
 // registrationWith returns a registration, and calls getTopics if it needs topics.
-func (c *Cluster) registrationWith(getTopics func() progress.Configs[progress.Topic]) *nameservice.Registration {
+func (c *Cluster) registrationWith(getTopics func() tables.Configs[tables.Topic]) *nameservice.Registration {
 	r := &nameservice.Registration{
 		Cluster:      c.o.Cluster,
 		Name:         c.o.Name,

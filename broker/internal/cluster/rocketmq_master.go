@@ -13,7 +13,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/base/wake"
-	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/internal/files/tables"
 )
 
 // This file is for a slave of a RocketMQ broker. RocketMQ's replication protocol transfers only the log, so the slave
@@ -138,7 +138,7 @@ func (c *Cluster) exchangeProgress(ctx context.Context, master *remoting.Conn) e
 
 // sendProgress commits the progress of a group at a master. It returns the committed offset. That is at most the end of
 // the master's queue, because other messages will follow there.
-func sendProgress(ctx context.Context, to *remoting.Conn, key progress.Key, queue int32, offset int64) (int64, error) {
+func sendProgress(ctx context.Context, to *remoting.Conn, key tables.Key, queue int32, offset int64) (int64, error) {
 	topic, group := key.Names()
 	fields := remoting.Fields{{Name: "topic", Value: topic}, {Name: "queueId", Value: strconv.Itoa(int(queue))}}
 	answer, err := call(ctx, to, remoting.GetMaxOffset, slices.Clone(fields))

@@ -6,7 +6,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/internal/files/tables"
 )
 
 // dial connects to another broker. Its first request changes nothing, and only shows whether TLS is required.
@@ -26,12 +26,12 @@ func call(ctx context.Context, conn *remoting.Conn, code int32, fields remoting.
 }
 
 // queryOffsets returns the progress of all groups at another broker.
-func queryOffsets(ctx context.Context, broker *remoting.Conn) (*progress.Offsets, error) {
+func queryOffsets(ctx context.Context, broker *remoting.Conn) (*tables.Offsets, error) {
 	answer, err := call(ctx, broker, remoting.GetAllConsumerOffset, nil)
 	if err != nil {
 		return nil, err
 	}
-	return progress.ParseOffsets(broker.RemoteAddr().String(), answer.Body)
+	return tables.ParseOffsets(broker.RemoteAddr().String(), answer.Body)
 }
 
 // queryStatistic returns one integer of the runtime statistics of another broker.

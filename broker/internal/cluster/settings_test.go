@@ -16,6 +16,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/settings"
 	"github.com/warmlog/warmlog/broker/internal/traffic"
 	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/lifecycle"
 	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -25,7 +26,6 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -84,8 +84,8 @@ func openRecorder(t *testing.T, dir string, id int64, master *recorder, adjust f
 
 func (r *recorder) setQueues(t *testing.T, n int32) {
 	t.Helper()
-	storetest.Must(t, r.settings.Change(t.Context(), orders, func(tables *metadata.Tables) error {
-		return tables.SetTopic(orders.Name, progress.Topic{ReadQueues: n, WriteQueues: n, FilterType: "SINGLE_TAG"})
+	storetest.Must(t, r.settings.Change(t.Context(), orders, func(meta *metadata.Tables) error {
+		return meta.SetTopic(orders.Name, tables.Topic{ReadQueues: n, WriteQueues: n, FilterType: "SINGLE_TAG"})
 	}))
 }
 
@@ -193,7 +193,7 @@ func TestRepairedRecordReachesTheTable(t *testing.T) {
 func TestDocumentOfAnAbandonedEpochIsIgnored(t *testing.T) {
 	master := startRecorder(t, 0, nil)
 	slave := startRecorder(t, 1, master)
-	master.o.Tables.EditTopics(func(c *progress.Configs[progress.Topic]) bool {
+	master.o.Tables.EditTopics(func(c *tables.Configs[tables.Topic]) bool {
 		c.Set(orders.Name, nil)
 		c.Stamps[orders.Name] = time.Now().Add(24 * time.Hour).UnixMilli()
 		return true

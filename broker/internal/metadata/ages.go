@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker/internal/protocol"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/catalog"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // The attribute reserve.time is the number of hours for which a topic keeps its messages. With -1 or 0 it has the age
@@ -25,7 +25,7 @@ const (
 	ageMember    = "warmlogReserveTime"
 )
 
-func hasAgeMember(topic *progress.Topic) bool {
+func hasAgeMember(topic *tables.Topic) bool {
 	return bytes.Contains(topic.Rest, []byte(`"`+ageMember+`"`))
 }
 
@@ -33,7 +33,7 @@ func hasAgeMember(topic *progress.Topic) bool {
 func ChangesAge(changes string) bool { return strings.Contains(changes, ageAttribute) }
 
 // ActivateAge makes the attribute reserve.time of a topic count, if some changes have set it: see [ChangeAttributes].
-func ActivateAge(topic *progress.Topic, changes string) {
+func ActivateAge(topic *tables.Topic, changes string) {
 	sets := func(change string) bool { return strings.HasPrefix(change, "+"+ageAttribute+"=") }
 	if hasAgeMember(topic) || !slices.ContainsFunc(strings.Split(changes, ","), sets) {
 		return
@@ -53,7 +53,7 @@ func (t *Tables) IgnoredAges() (names []string) {
 }
 
 // reservedAge is the [catalog.AgeFunc] of the attribute reserve.time.
-func reservedAge(name string, topic *progress.Topic) (age time.Duration, hasHadOne bool) {
+func reservedAge(name string, topic *tables.Topic) (age time.Duration, hasHadOne bool) {
 	if !hasAgeMember(topic) {
 		return 0, false
 	}
@@ -67,7 +67,7 @@ func reservedAge(name string, topic *progress.Topic) (age time.Duration, hasHadO
 	}
 }
 
-func reservedHours(topic *progress.Topic) int64 {
+func reservedHours(topic *tables.Topic) int64 {
 	hours, err := strconv.ParseInt(topic.Attributes[ageAttribute], 10, 64)
 	if err != nil {
 		return 0

@@ -11,9 +11,9 @@ import (
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // A topics.json that is torn, missing or replaced by an older one can lack the age of a topic. Retention would then
@@ -53,7 +53,7 @@ func (t *Tables) AgesLack() error {
 func (t *Tables) AcceptAges() bool { return t.ages.mayLack.Swap(false) }
 
 // loadAges returns the copy, or nil if it is missing or corrupt. The caller holds saving.
-func (t *Tables) loadAges() (*progress.Configs[progress.Topic], error) {
+func (t *Tables) loadAges() (*tables.Configs[tables.Topic], error) {
 	var text string
 	err := t.agesCopy().Read(&text)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, message.ErrCorrupt) {
@@ -73,7 +73,7 @@ func (t *Tables) loadAges() (*progress.Configs[progress.Topic], error) {
 // completeAges adds the newer entries of the copy to a loaded table. Without a copy, it decides whether the table may
 // lack ages. last describes the table that the broker has written last. The caller holds saving.
 func (t *Tables) completeAges(
-	c, copied *progress.Configs[progress.Topic], origin progress.Origin, last tableDigest,
+	c, copied *tables.Configs[tables.Topic], origin tables.Origin, last tableDigest,
 ) {
 	if t.topics.Lack.Find() {
 		t.ages.mayLack.Store(true)
@@ -105,8 +105,8 @@ func (t *Tables) hasSegments() bool {
 
 // takeNewer replaces the entries of a table by the newer ones of the copy, and returns their sorted names. The time of
 // the table's version stays, so that the table of another broker still counts as newer.
-func takeNewer(c, copied *progress.Configs[progress.Topic]) (names []string) {
-	entries := map[string]*catalog.Entry[progress.Topic]{}
+func takeNewer(c, copied *tables.Configs[tables.Topic]) (names []string) {
+	entries := map[string]*catalog.Entry[tables.Topic]{}
 	for name, stamp := range copied.Stamps {
 		own := c.Stamps[name]
 		if c.Stamps == nil { // RocketMQ's table has all changes up to its version, also the deletions
@@ -155,7 +155,7 @@ func (t *Tables) saveCopyLocked() error {
 		return nil
 	}
 	all := t.topics.Snapshot()
-	copied := progress.Configs[progress.Topic]{Table: map[string]progress.Topic{}, Stamps: map[string]int64{}}
+	copied := tables.Configs[tables.Topic]{Table: map[string]tables.Topic{}, Stamps: map[string]int64{}}
 	for name, topic := range all.Table {
 		if t.topics.IsWatched(name, &topic) {
 			catalog.EntryOf(all, name).StoreIn(&copied, name)

@@ -13,8 +13,8 @@ import (
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/catalog"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // maxRewritten is the size of topics and groups up to which Commit rewrites their files. Other programs read only
@@ -35,23 +35,23 @@ func (t *Tables) Commit() error {
 type changeLog struct {
 	path string
 
-	mu      sync.Mutex                      // guards the following fields, and is held while the file is written
-	durable map[string]progress.DataVersion // by table; nil: unknown, so the tables must be saved first
-	batches []batch                         // of the file
-	exists  bool                            // the file may exist
+	mu      sync.Mutex                    // guards the following fields, and is held while the file is written
+	durable map[string]tables.DataVersion // by table; nil: unknown, so the tables must be saved first
+	batches []batch                       // of the file
+	exists  bool                          // the file may exist
 }
 
 // batch has the changes of a table between two versions.
 type batch struct {
-	Table string               `json:"table"`
-	From  progress.DataVersion `json:"from"`
-	To    progress.DataVersion `json:"to"`
-	Text  string               `json:"text"` // the changed entries, like the file of the table
+	Table string             `json:"table"`
+	From  tables.DataVersion `json:"from"`
+	To    tables.DataVersion `json:"to"`
+	Text  string             `json:"text"` // the changed entries, like the file of the table
 }
 
 // continues reports whether a batch has the next changes of a saved table. It does not if another program has changed
 // the table since.
-func (b *batch) continues(saved progress.DataVersion) bool {
+func (b *batch) continues(saved tables.DataVersion) bool {
 	isWithin := b.From.Counter < saved.Counter && saved.Counter < b.To.Counter && saved.Timestamp <= b.To.Timestamp
 	return saved == b.From || isWithin
 }
@@ -83,7 +83,7 @@ func (l *changeLog) append(t *Tables) bool {
 	return true
 }
 
-func batchSince[V any](table *catalog.Table[V], from progress.DataVersion) (batch, bool) {
+func batchSince[V any](table *catalog.Table[V], from tables.DataVersion) (batch, bool) {
 	changes, ok := table.ChangesSince(from)
 	return batch{table.Kind().Name, from, changes.Version, string(table.Kind().Encode(changes))}, ok
 }
@@ -115,7 +115,7 @@ func encodeBatches(f *os.File, batches []batch) error {
 }
 
 // trim removes the batches that the files of the tables contain. saved has the versions of these, by table.
-func (l *changeLog) trim(saved map[string]progress.DataVersion) (err error) {
+func (l *changeLog) trim(saved map[string]tables.DataVersion) (err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.batches = slices.DeleteFunc(l.batches, func(b batch) bool { return b.To.Counter <= saved[b.Table].Counter })
@@ -165,7 +165,7 @@ func (l *changeLog) close() {
 }
 
 // replay returns a saved table with the batches that continue it.
-func replay[V any](k *catalog.Kind[V], saved progress.Configs[V], batches []batch) progress.Configs[V] {
+func replay[V any](k *catalog.Kind[V], saved tables.Configs[V], batches []batch) tables.Configs[V] {
 	version, entries := saved.Version, map[string]*catalog.Entry[V]{}
 	for _, b := range batches {
 		if b.Table != k.Name || !b.continues(version) {

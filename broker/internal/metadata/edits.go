@@ -9,8 +9,8 @@ import (
 
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/catalog"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // digests is the file warmlog/digests. It describes the tables as the broker has last written them. An operator who
@@ -24,14 +24,14 @@ type digests struct {
 }
 
 type tableDigest struct {
-	Version progress.DataVersion `json:"version"`
-	Entries map[string]digest    `json:"entries"` // including deleted ones
+	Version tables.DataVersion `json:"version"`
+	Entries map[string]digest  `json:"entries"` // including deleted ones
 }
 
 // digest is the stamp of an entry and its checksum, which is 0 for a deleted one.
 type digest [2]int64
 
-func digestOf[V any](c *progress.Configs[V], name string, encode func(*V, string) []byte) digest {
+func digestOf[V any](c *tables.Configs[V], name string, encode func(*V, string) []byte) digest {
 	d := digest{catalog.StampOf(*c, name)}
 	if value, exists := c.Table[name]; exists {
 		d[1] = int64(crc32.ChecksumIEEE(encode(&value, name))) + 1
@@ -39,7 +39,7 @@ func digestOf[V any](c *progress.Configs[V], name string, encode func(*V, string
 	return d
 }
 
-func digestTable[V any](c *progress.Configs[V], encode func(*V, string) []byte) tableDigest {
+func digestTable[V any](c *tables.Configs[V], encode func(*V, string) []byte) tableDigest {
 	all := tableDigest{Version: c.Version, Entries: make(map[string]digest, len(c.Table))}
 	for name := range c.Table {
 		all.Entries[name] = digestOf(c, name, encode)
@@ -54,7 +54,7 @@ func digestTable[V any](c *progress.Configs[V], encode func(*V, string) []byte) 
 
 // stampEdits gives new stamps to the entries of a loaded table that an operator has added, changed or removed. Each
 // change by a broker has another stamp and another version.
-func stampEdits[V any](c *progress.Configs[V], saved tableDigest, encode func(*V, string) []byte) {
+func stampEdits[V any](c *tables.Configs[V], saved tableDigest, encode func(*V, string) []byte) {
 	sameVersion := saved.Entries != nil && c.Version == saved.Version
 	if c.Stamps == nil && !sameVersion { // RocketMQ has written it
 		return
@@ -105,13 +105,13 @@ func (t *Tables) SaveDigests() error {
 		return ErrClosed
 	}
 	now := t.Snapshot()
-	versions := [2]progress.DataVersion{now.Topics.Version, now.Groups.Version}
+	versions := [2]tables.DataVersion{now.Topics.Version, now.Groups.Version}
 	if t.files.digested != nil && versions == *t.files.digested {
 		return nil
 	}
 	text, err := json.Marshal(digests{
-		Topics: digestTable(&now.Topics.Configs, (*progress.Topic).Encode),
-		Groups: digestTable(&now.Groups.Configs, (*progress.Group).Encode),
+		Topics: digestTable(&now.Topics.Configs, (*tables.Topic).Encode),
+		Groups: digestTable(&now.Groups.Configs, (*tables.Group).Encode),
 	})
 	if err == nil {
 		err = fsutil.WriteFile(t.digestsPath(), text, 0o644) // a torn file counts as a missing one

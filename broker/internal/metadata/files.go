@@ -5,17 +5,17 @@ import (
 	"errors"
 	"path/filepath"
 
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/configfile"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // ErrClosed is the result of a save before Load has succeeded, or after Close.
 var ErrClosed = errors.New("the files of topics and groups are not open")
 
 type files struct {
-	topics, groups, delays *progress.File
-	written                *[2]progress.DataVersion // of the topics and the groups in their files; nil: unknown
-	digested               *[2]progress.DataVersion // of the topics and the groups in the file of digests; nil: unknown
+	topics, groups, delays *tables.File
+	written                *[2]tables.DataVersion // of the topics and the groups in their files; nil: unknown
+	digested               *[2]tables.DataVersion // of the topics and the groups in the file of digests; nil: unknown
 }
 
 // Load reads the files, and adds the topics that each broker needs. The caller holds the lock of the store until it has
@@ -28,11 +28,11 @@ func (t *Tables) Load() error {
 	if err != nil {
 		return err
 	}
-	groups, groupsFile, err := configfile.Open(in("subscriptionGroup.json"), progress.LoadGroups, t.o.Logger)
+	groups, groupsFile, err := configfile.Open(in("subscriptionGroup.json"), tables.LoadGroups, t.o.Logger)
 	if err != nil {
 		return err
 	}
-	delays, delaysFile, err := configfile.Open(in("delayOffset.json"), progress.LoadDelayOffsets, t.o.Logger)
+	delays, delaysFile, err := configfile.Open(in("delayOffset.json"), tables.LoadDelayOffsets, t.o.Logger)
 	if err != nil {
 		return err
 	}
@@ -45,7 +45,7 @@ func (t *Tables) Load() error {
 		return err
 	}
 	t.files = &files{topics: topics.File, groups: groupsFile, delays: delaysFile}
-	groups = cmp.Or(groups, &progress.Groups{})
+	groups = cmp.Or(groups, &tables.Groups{})
 	t.mu.Lock()
 	t.topicsRest, t.groupsRest, t.forbidden = topics.Rest, groups.Rest, groups.Forbidden
 	if delays != nil {
@@ -54,16 +54,16 @@ func (t *Tables) Load() error {
 	t.mu.Unlock()
 
 	saved := t.loadDigests()
-	t.EditTopics(func(c *progress.Configs[progress.Topic]) bool {
+	t.EditTopics(func(c *tables.Configs[tables.Topic]) bool {
 		if *c = replay(t.topics.Kind(), topics.Configs, batches); c.Table != nil {
-			stampEdits(c, saved.Topics, (*progress.Topic).Encode)
+			stampEdits(c, saved.Topics, (*tables.Topic).Encode)
 		}
 		t.completeAges(c, copied, topics.Origin, saved.Topics)
 		return true
 	})
-	t.EditGroups(func(c *progress.Configs[progress.Group]) bool {
+	t.EditGroups(func(c *tables.Configs[tables.Group]) bool {
 		if *c = replay(groupKind, groups.Configs, batches); c.Table != nil {
-			stampEdits(c, saved.Groups, (*progress.Group).Encode)
+			stampEdits(c, saved.Groups, (*tables.Group).Encode)
 		}
 		t.initialGroups = c.Table
 		return true
@@ -73,7 +73,7 @@ func (t *Tables) Load() error {
 }
 
 // encode returns the files of the topics and the groups with their versions, and measures both tables.
-func (t *Tables) encode() (topics, groups []byte, versions [2]progress.DataVersion) {
+func (t *Tables) encode() (topics, groups []byte, versions [2]tables.DataVersion) {
 	topics = t.topics.Measure(func() []byte {
 		now := t.Snapshot().Topics
 		versions[0] = now.Version
@@ -120,7 +120,7 @@ func (t *Tables) saveConfigsLocked() error {
 		return err
 	}
 	if topics, groups := t.Revisions(); t.files.written != nil &&
-		*t.files.written == [2]progress.DataVersion{topics.Version, groups.Version} {
+		*t.files.written == [2]tables.DataVersion{topics.Version, groups.Version} {
 		return nil
 	}
 	t.files.written = nil
@@ -128,7 +128,7 @@ func (t *Tables) saveConfigsLocked() error {
 	if err := errors.Join(t.files.topics.Save(topics), t.files.groups.Save(groups)); err != nil {
 		return err
 	}
-	err := t.changes.trim(map[string]progress.DataVersion{TopicsTable: versions[0], GroupsTable: versions[1]})
+	err := t.changes.trim(map[string]tables.DataVersion{TopicsTable: versions[0], GroupsTable: versions[1]})
 	if err == nil {
 		t.saved, t.files.written = included, &versions
 	}

@@ -6,20 +6,20 @@ import (
 
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/catalog"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // groupEntries are the groups while their lock is held.
-type groupEntries = catalog.Entries[progress.Group]
+type groupEntries = catalog.Entries[tables.Group]
 
-var groupKind = &catalog.Kind[progress.Group]{
+var groupKind = &catalog.Kind[tables.Group]{
 	Name:        GroupsTable,
-	EncodeValue: (*progress.Group).Encode,
-	CountQueues: func(*progress.Group) int { return 0 },
-	Encode:      func(c progress.Configs[progress.Group]) []byte { return (&progress.Groups{Configs: c}).Encode() },
-	Decode: func(text []byte) (c progress.Configs[progress.Group], err error) {
-		groups, err := progress.ParseGroups(GroupsTable, text)
+	EncodeValue: (*tables.Group).Encode,
+	CountQueues: func(*tables.Group) int { return 0 },
+	Encode:      func(c tables.Configs[tables.Group]) []byte { return (&tables.Groups{Configs: c}).Encode() },
+	Decode: func(text []byte) (c tables.Configs[tables.Group], err error) {
+		groups, err := tables.ParseGroups(GroupsTable, text)
 		if err != nil {
 			return c, err
 		}
@@ -28,12 +28,12 @@ var groupKind = &catalog.Kind[progress.Group]{
 }
 
 // Group returns the settings of a group.
-func (t *Tables) Group(name string) (progress.Group, bool) {
+func (t *Tables) Group(name string) (tables.Group, bool) {
 	return t.groups.Get(name)
 }
 
 // GroupEntry returns a group or its deletion.
-func (t *Tables) GroupEntry(name string) catalog.Entry[progress.Group] {
+func (t *Tables) GroupEntry(name string) catalog.Entry[tables.Group] {
 	return t.groups.Entry(name)
 }
 
@@ -48,13 +48,13 @@ func (t *Tables) IsDeletedGroup(name string) bool {
 }
 
 // EnsureGroup returns the settings of a group, and creates it if it does not exist.
-func (t *Tables) EnsureGroup(name string) (group progress.Group, err error) {
+func (t *Tables) EnsureGroup(name string) (group tables.Group, err error) {
 	err = change(t, t.groups, func(all *groupEntries) (bool, error) {
 		var ok bool
 		if group, ok = all.Get(name); ok {
 			return false, nil
 		}
-		group = progress.NewGroup()
+		group = tables.NewGroup()
 		return true, t.setGroup(all, name, group, automatic)
 	})
 	return group, err
@@ -63,20 +63,20 @@ func (t *Tables) EnsureGroup(name string) (group progress.Group, err error) {
 // UpdateGroup calls update with a copy of a group, or with the defaults if the group does not exist. If update returns
 // true, the copy is stored. update runs with the lock of the groups held. It must replace the group's maps instead of
 // changing them.
-func (t *Tables) UpdateGroup(name string, update func(group *progress.Group, exists bool) bool) error {
+func (t *Tables) UpdateGroup(name string, update func(group *tables.Group, exists bool) bool) error {
 	return t.updateGroup(name, explicit, update)
 }
 
 // AmendGroup is UpdateGroup for a change that no administrator has requested.
-func (t *Tables) AmendGroup(name string, update func(group *progress.Group, exists bool) bool) error {
+func (t *Tables) AmendGroup(name string, update func(group *tables.Group, exists bool) bool) error {
 	return t.updateGroup(name, automatic, update)
 }
 
-func (t *Tables) updateGroup(name string, why cause, update func(group *progress.Group, exists bool) bool) error {
+func (t *Tables) updateGroup(name string, why cause, update func(group *tables.Group, exists bool) bool) error {
 	return change(t, t.groups, func(all *groupEntries) (bool, error) {
 		group, exists := all.Get(name)
 		if !exists {
-			group = progress.NewGroup()
+			group = tables.NewGroup()
 		}
 		if !update(&group, exists) {
 			return false, nil
@@ -99,14 +99,14 @@ func (t *Tables) DeleteGroup(name string) {
 
 // RestoreGroups adds the missing groups that have progress in offsets, which may be nil. It omits deleted groups, whose
 // progress may have been kept. It must directly follow Load, before any call of IsInitialGroup or IsDeletedGroup.
-func (t *Tables) RestoreGroups(offsets *progress.Offsets) {
+func (t *Tables) RestoreGroups(offsets *tables.Offsets) {
 	if offsets == nil {
 		return
 	}
 	t.formerGroups = map[string]bool{}
-	t.initialGroups = t.groups.Edit(func(groups *progress.Configs[progress.Group]) bool {
+	t.initialGroups = t.groups.Edit(func(groups *tables.Configs[tables.Group]) bool {
 		isOfRocketMQ := len(groups.Table) > 0 && groups.Stamps == nil // its file does not record deletions
-		lost := map[string]progress.Group{}
+		lost := map[string]tables.Group{}
 		for key, queues := range offsets.Table {
 			_, name := key.Split()
 			if _, exists := groups.Table[name]; exists || len(queues) == 0 {
@@ -115,7 +115,7 @@ func (t *Tables) RestoreGroups(offsets *progress.Offsets) {
 			if isOfRocketMQ || groups.Deleted(name) || !protocol.ValidGroup(name) {
 				t.formerGroups[name] = true
 			} else {
-				lost[name] = progress.NewGroup()
+				lost[name] = tables.NewGroup()
 			}
 		}
 		return restore(groups, lost)
@@ -129,7 +129,7 @@ func (t *Tables) IsInitialGroup(name string) bool {
 	return ok
 }
 
-func (t *Tables) setGroup(all *groupEntries, name string, group progress.Group, why cause) error {
+func (t *Tables) setGroup(all *groupEntries, name string, group tables.Group, why cause) error {
 	_, exists := all.Get(name)
 	switch {
 	case exists:

@@ -1,6 +1,6 @@
 package metadata
 
-import "github.com/warmlog/warmlog/progress"
+import "github.com/warmlog/warmlog/internal/files/tables"
 
 // Merged is the result of Merge.
 type Merged struct {
@@ -8,7 +8,7 @@ type Merged struct {
 	Newer   bool // the other broker lacks changes: they are marked as unsent, and the caller sends them
 }
 
-// Merge takes over what is newer in a table of another broker: see [progress.Configs]. It ignores unknown tables.
+// Merge takes over what is newer in a table of another broker: see [tables.Configs]. It ignores unknown tables.
 // fromRocketMQ is set for the tables of a RocketMQ master, which have no stamps.
 func (t *Tables) Merge(table string, data []byte, fromRocketMQ bool) (m Merged, err error) {
 	switch table {
@@ -26,11 +26,11 @@ func (t *Tables) Merge(table string, data []byte, fromRocketMQ bool) (m Merged, 
 }
 
 func (t *Tables) mergeTopics(data []byte, fromRocketMQ bool) (m Merged, _ error) {
-	topics, err := progress.ParseTopics(TopicsTable, data)
+	topics, err := tables.ParseTopics(TopicsTable, data)
 	if err != nil {
 		return Merged{}, err
 	}
-	t.EditTopics(func(own *progress.Configs[progress.Topic]) bool {
+	t.EditTopics(func(own *tables.Configs[tables.Topic]) bool {
 		m = mergeConfigs(own, topics.Configs, fromRocketMQ)
 		return m.Changed
 	})
@@ -38,18 +38,18 @@ func (t *Tables) mergeTopics(data []byte, fromRocketMQ bool) (m Merged, _ error)
 }
 
 func (t *Tables) mergeGroups(data []byte, fromRocketMQ bool) (m Merged, _ error) {
-	groups, err := progress.ParseGroups(GroupsTable, data)
+	groups, err := tables.ParseGroups(GroupsTable, data)
 	if err != nil {
 		return Merged{}, err
 	}
-	t.EditGroups(func(own *progress.Configs[progress.Group]) bool {
+	t.EditGroups(func(own *tables.Configs[tables.Group]) bool {
 		m = mergeConfigs(own, groups.Configs, fromRocketMQ)
 		return m.Changed
 	})
 	return m, nil
 }
 
-func mergeConfigs[V any](own *progress.Configs[V], other progress.Configs[V], fromRocketMQ bool) Merged {
+func mergeConfigs[V any](own *tables.Configs[V], other tables.Configs[V], fromRocketMQ bool) Merged {
 	if fromRocketMQ {
 		return Merged{Changed: own.Follow(other)}
 	}
@@ -58,7 +58,7 @@ func mergeConfigs[V any](own *progress.Configs[V], other progress.Configs[V], fr
 }
 
 func (t *Tables) replaceDelays(data []byte) error {
-	delays, err := progress.ParseDelayOffsets(DelaysTable, data)
+	delays, err := tables.ParseDelayOffsets(DelaysTable, data)
 	if err != nil || t.o.OwnsDelays() {
 		return err
 	}

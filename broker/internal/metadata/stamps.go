@@ -3,8 +3,8 @@ package metadata
 import (
 	"time"
 
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/catalog"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // cause is the reason for a change. It decides which of two concurrent changes of an entry wins.
@@ -31,8 +31,8 @@ func set[V any](all *catalog.Entries[V], name string, value *V, why cause, o *Op
 	return nil
 }
 
-// restore adds lost entries to a table like [progress.Configs.Restore], and reports whether there are any.
-func restore[V any](c *progress.Configs[V], lost map[string]V) (changed bool) {
+// restore adds lost entries to a table like [tables.Configs.Restore], and reports whether there are any.
+func restore[V any](c *tables.Configs[V], lost map[string]V) (changed bool) {
 	for name, value := range lost {
 		if changed {
 			catalog.Entry[V]{Value: &value}.StoreIn(c, name)
@@ -54,13 +54,13 @@ func (t *Tables) Draft() *Tables {
 
 // PutTopics replaces some entries by ones that have their stamps already, and reports whether it has. No limit applies.
 // at is the time of the change in ms since 1970. choose runs with the lock of the table held.
-func (t *Tables) PutTopics(names []string, at int64, choose catalog.Chooser[progress.Topic]) (changed bool) {
+func (t *Tables) PutTopics(names []string, at int64, choose catalog.Chooser[tables.Topic]) (changed bool) {
 	t.topics.Change(func(all *topicEntries) {
 		if changed = all.PutChosen(names, at, choose); !changed {
 			return
 		}
 		for name, topic := range t.missingSystemTopics(all.Get) {
-			e := catalog.Entry[progress.Topic]{Value: &topic, Stamp: all.Entry(name).Stamp}
+			e := catalog.Entry[tables.Topic]{Value: &topic, Stamp: all.Entry(name).Stamp}
 			all.Put(name, e, all.Revision().Version.Timestamp)
 		}
 	})
@@ -68,7 +68,7 @@ func (t *Tables) PutTopics(names []string, at int64, choose catalog.Chooser[prog
 }
 
 // PutGroups is like PutTopics.
-func (t *Tables) PutGroups(names []string, at int64, choose catalog.Chooser[progress.Group]) (changed bool) {
+func (t *Tables) PutGroups(names []string, at int64, choose catalog.Chooser[tables.Group]) (changed bool) {
 	t.groups.Change(func(all *groupEntries) {
 		changed = all.PutChosen(names, at, choose)
 		t.dropForbidden(all, names...)
@@ -78,8 +78,8 @@ func (t *Tables) PutGroups(names []string, at int64, choose catalog.Chooser[prog
 
 // EditTopics calls edit with the whole table, for changes that have their stamps already. No limit applies. edit must
 // replace the maps instead of changing them, and reports whether it has. It must not take a snapshot.
-func (t *Tables) EditTopics(edit func(*progress.Configs[progress.Topic]) bool) {
-	t.topics.Edit(func(c *progress.Configs[progress.Topic]) bool {
+func (t *Tables) EditTopics(edit func(*tables.Configs[tables.Topic]) bool) {
+	t.topics.Edit(func(c *tables.Configs[tables.Topic]) bool {
 		if !edit(c) {
 			return false
 		}
@@ -89,7 +89,7 @@ func (t *Tables) EditTopics(edit func(*progress.Configs[progress.Topic]) bool) {
 }
 
 // EditGroups is like EditTopics.
-func (t *Tables) EditGroups(edit func(*progress.Configs[progress.Group]) bool) {
+func (t *Tables) EditGroups(edit func(*tables.Configs[tables.Group]) bool) {
 	t.groups.Edit(edit)
 	t.dropAllForbidden()
 }

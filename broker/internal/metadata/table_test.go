@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/internal/testing/allocs"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // loadLarge returns saved tables with a number of topics and of groups.
@@ -29,18 +29,18 @@ func loadLarge(t *testing.T, dir string, entries int) *Tables {
 
 func TestNewEntryCostsTheSameInALargeTable(t *testing.T) {
 	cost := func(entries int) (bytes int64) {
-		tables := loadLarge(t, t.TempDir(), entries)
+		meta := loadLarge(t, t.TempDir(), entries)
 		for i := range 10 {
 			name := fmt.Sprint("new", i)
-			tables.Snapshot() // as the background work of a broker does
+			meta.Snapshot() // as the background work of a broker does
 			bytes += allocs.InProcess(t, func() {
-				_, err := tables.EnsureRetryTopic(name)
-				must(t, errors.Join(err, tables.Draft().SetTopic(name, catalog.NewTopic(4))))
-				type entry = catalog.Entry[progress.Topic]
-				tables.PutTopics([]string{name}, 1, func(string, entry) (entry, bool) {
+				_, err := meta.EnsureRetryTopic(name)
+				must(t, errors.Join(err, meta.Draft().SetTopic(name, catalog.NewTopic(4))))
+				type entry = catalog.Entry[tables.Topic]
+				meta.PutTopics([]string{name}, 1, func(string, entry) (entry, bool) {
 					return entry{Value: new(catalog.NewTopic(4)), Stamp: 1}, true
 				})
-				must(t, tables.Commit())
+				must(t, meta.Commit())
 			}).Bytes
 		}
 		return bytes
@@ -51,31 +51,31 @@ func TestNewEntryCostsTheSameInALargeTable(t *testing.T) {
 }
 
 func TestEntriesChangeDuringAMerge(t *testing.T) {
-	tables, _ := load(t, t.TempDir(), 1<<20)
-	_, _, queues := tables.Sizes()
-	var during progress.DataVersion
-	tables.EditTopics(func(c *progress.Configs[progress.Topic]) bool {
+	meta, _ := load(t, t.TempDir(), 1<<20)
+	_, _, queues := meta.Sizes()
+	var during tables.DataVersion
+	meta.EditTopics(func(c *tables.Configs[tables.Topic]) bool {
 		for _, name := range []string{"Own", "Both"} {
-			_, err := tables.EnsureTopic(name, 1)
+			_, err := meta.EnsureTopic(name, 1)
 			must(t, err)
 		}
-		revision, _ := tables.Revisions()
+		revision, _ := meta.Revisions()
 		during = revision.Version
 		c.Set("Both", new(catalog.NewTopic(5)))
 		c.Set("Other", new(catalog.NewTopic(3)))
 		return true
 	})
-	now := tables.Snapshot().Topics
+	now := meta.Snapshot().Topics
 	for name, want := range map[string]int32{"Own": 1, "Both": 5, "Other": 3} {
-		if topic, _ := tables.Topic(name); topic.ReadQueues != want || now.Table[name].ReadQueues != want {
+		if topic, _ := meta.Topic(name); topic.ReadQueues != want || now.Table[name].ReadQueues != want {
 			t.Errorf("topic %s is %+v, and %+v in a snapshot", name, topic, now.Table[name])
 		}
 	}
-	if _, known := tables.TopicsSince(during); known || now.Version.Counter <= during.Counter {
+	if _, known := meta.TopicsSince(during); known || now.Version.Counter <= during.Counter {
 		t.Errorf("the version was %v and is %v; the changes between them are known: %t", during, now.Version, known)
 	}
-	tables.DeleteTopic("Other")
-	if _, _, got := tables.Sizes(); got != queues+6 {
+	meta.DeleteTopic("Other")
+	if _, _, got := meta.Sizes(); got != queues+6 {
 		t.Errorf("%d queues, want %d", got, queues+6)
 	}
 }
@@ -94,7 +94,7 @@ func TestCommittedChangesSurviveACrash(t *testing.T) {
 		}, "[2 0 1]"},
 		"changed by another program": {func(t *testing.T, config string) {
 			path := filepath.Join(config, "topics.json")
-			topics, _, err := progress.LoadTopics(path)
+			topics, _, err := tables.LoadTopics(path)
 			must(t, err)
 			topics.Set("A", new(catalog.NewTopic(7)))
 			topics.Version.Timestamp += 3600_000
@@ -104,26 +104,26 @@ func TestCommittedChangesSurviveACrash(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			config := filepath.Join(dir, "config")
-			tables := loadLarge(t, dir, 200)
+			meta := loadLarge(t, dir, 200)
 			saved, err := os.ReadFile(filepath.Join(config, "topics.json"))
 			must(t, err)
-			_, err = tables.EnsureGroup("g")
-			must(t, errors.Join(err, tables.SetTopic("A", catalog.NewTopic(2)), tables.Commit()))
-			tables.DeleteTopic("%RETRY%old0")
-			must(t, errors.Join(tables.SetTopic("B", catalog.NewTopic(3)), tables.Commit()))
+			_, err = meta.EnsureGroup("g")
+			must(t, errors.Join(err, meta.SetTopic("A", catalog.NewTopic(2)), meta.Commit()))
+			meta.DeleteTopic("%RETRY%old0")
+			must(t, errors.Join(meta.SetTopic("B", catalog.NewTopic(3)), meta.Commit()))
 			if now, err := os.ReadFile(filepath.Join(config, "topics.json")); err != nil || !bytes.Equal(now, saved) {
 				t.Errorf("a commit has rewritten the table, error %v", err)
 			}
-			tables.Close()
+			meta.Close()
 			test.afterCrash(t, config)
 
-			tables, _ = load(t, dir, 8<<20)
-			topics := tables.Snapshot().Topics.Table
+			meta, _ = load(t, dir, 8<<20)
+			topics := meta.Snapshot().Topics.Table
 			got := fmt.Sprint([]int32{topics["A"].ReadQueues, topics["B"].ReadQueues, topics["%RETRY%old0"].ReadQueues})
-			if got != test.want || !tables.IsInitialGroup("g") {
-				t.Errorf("queues %s, want %s; the group exists: %t", got, test.want, tables.IsInitialGroup("g"))
+			if got != test.want || !meta.IsInitialGroup("g") {
+				t.Errorf("queues %s, want %s; the group exists: %t", got, test.want, meta.IsInitialGroup("g"))
 			}
-			must(t, tables.Save())
+			must(t, meta.Save())
 			if _, err := os.Stat(filepath.Join(config, "warmlogChanges")); !errors.Is(err, fs.ErrNotExist) {
 				t.Errorf("the file of changes after a save: %v", err)
 			}
@@ -134,32 +134,32 @@ func TestCommittedChangesSurviveACrash(t *testing.T) {
 // A save takes its snapshot between two changes, and ends after both were committed.
 func TestSaveKeepsLaterChanges(t *testing.T) {
 	dir := t.TempDir()
-	tables := loadLarge(t, dir, 200)
-	must(t, tables.SetTopic("Before", catalog.NewTopic(1)))
-	text, _, versions := tables.encode()
-	must(t, errors.Join(tables.SetTopic("After", catalog.NewTopic(1)), tables.Commit()))
-	must(t, tables.files.topics.Save(text))
-	must(t, tables.changes.trim(map[string]progress.DataVersion{TopicsTable: versions[0], GroupsTable: versions[1]}))
-	must(t, errors.Join(tables.SetTopic("Last", catalog.NewTopic(1)), tables.Commit()))
-	tables.Close()
+	meta := loadLarge(t, dir, 200)
+	must(t, meta.SetTopic("Before", catalog.NewTopic(1)))
+	text, _, versions := meta.encode()
+	must(t, errors.Join(meta.SetTopic("After", catalog.NewTopic(1)), meta.Commit()))
+	must(t, meta.files.topics.Save(text))
+	must(t, meta.changes.trim(map[string]tables.DataVersion{TopicsTable: versions[0], GroupsTable: versions[1]}))
+	must(t, errors.Join(meta.SetTopic("Last", catalog.NewTopic(1)), meta.Commit()))
+	meta.Close()
 
-	tables, _ = load(t, dir, 8<<20)
+	meta, _ = load(t, dir, 8<<20)
 	for _, name := range []string{"Before", "After", "Last"} {
-		if _, exists := tables.Topic(name); !exists {
+		if _, exists := meta.Topic(name); !exists {
 			t.Errorf("topic %s is lost", name)
 		}
 	}
 }
 
 func TestWithoutAutomaticGroupsOnlyThoseOfRocketMQAreCreated(t *testing.T) {
-	tables, _ := load(t, t.TempDir(), 1<<20)
-	tables.o.NoAutoGroups = func() bool { return true }
-	must(t, tables.UpdateGroup("configured", func(*progress.Group, bool) bool { return true }))
+	meta, _ := load(t, t.TempDir(), 1<<20)
+	meta.o.NoAutoGroups = func() bool { return true }
+	must(t, meta.UpdateGroup("configured", func(*tables.Group, bool) bool { return true }))
 	for _, name := range []string{"configured", "TOOLS_CONSUMER", "CID_RMQ_SYS_TRANS"} {
-		_, err := tables.EnsureRetryTopic(name)
+		_, err := meta.EnsureRetryTopic(name)
 		must(t, err)
 	}
-	if _, err := tables.EnsureRetryTopic("new"); !strings.Contains(fmt.Sprint(err), "updateSubGroup") {
+	if _, err := meta.EnsureRetryTopic("new"); !strings.Contains(fmt.Sprint(err), "updateSubGroup") {
 		t.Errorf("error %v", err)
 	}
 }

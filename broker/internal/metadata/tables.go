@@ -5,7 +5,7 @@
 // a [Snapshot] are never changed. Clients cannot grow a table beyond Options.MaxBytes. Files are written only between
 // [Tables.Load] and [Tables.Close].
 //
-// A crash during a save leaves each file or its backup complete: see [progress.File]. The files can be older than the
+// A crash during a save leaves each file or its backup complete: see [tables.File]. The files can be older than the
 // log, or lost. [Tables.RestoreTopics] and [Tables.RestoreGroups] then add the entries that are evidently missing. The
 // topics that have an age are saved twice, because their messages would expire without it: see agesfile.go.
 //
@@ -23,8 +23,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/catalog"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // Options configure Tables.
@@ -69,18 +69,18 @@ const (
 type Tables struct {
 	o Options
 
-	initialGroups map[string]progress.Group // never changes after Load and RestoreGroups
-	formerGroups  map[string]bool           // those with progress that RestoreGroups has omitted; never changes
-	unsent        atomic.Bool               // topics or groups have changed, or other brokers lack some
+	initialGroups map[string]tables.Group // never changes after Load and RestoreGroups
+	formerGroups  map[string]bool         // those with progress that RestoreGroups has omitted; never changes
+	unsent        atomic.Bool             // topics or groups have changed, or other brokers lack some
 
 	topics *catalog.Topics
-	groups *catalog.Table[progress.Group]
+	groups *catalog.Table[tables.Group]
 
 	// mu guards the following fields. It is never held during I/O.
 	mu     sync.Mutex
-	delays progress.DelayOffsets
+	delays tables.DelayOffsets
 	// The other members of the files.
-	topicsRest, groupsRest progress.Members
+	topicsRest, groupsRest tables.Members
 	forbidden              map[string]map[string]int32
 
 	changes changeLog
@@ -107,9 +107,9 @@ func (t *Tables) Catalog() *catalog.Topics { return t.topics }
 
 // Snapshot contains each table as it was at one moment. Its maps must not be changed.
 type Snapshot struct {
-	Topics progress.Topics
-	Groups progress.Groups
-	Delays progress.DelayOffsets
+	Topics tables.Topics
+	Groups tables.Groups
+	Delays tables.DelayOffsets
 }
 
 // Snapshot returns the current tables. The first one after a change copies the table, so a request that needs only some
@@ -119,14 +119,14 @@ func (t *Tables) Snapshot() Snapshot {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return Snapshot{
-		progress.Topics{Configs: topics, Rest: t.topicsRest},
-		progress.Groups{Configs: groups, Forbidden: t.forbidden, Rest: t.groupsRest},
+		tables.Topics{Configs: topics, Rest: t.topicsRest},
+		tables.Groups{Configs: groups, Forbidden: t.forbidden, Rest: t.groupsRest},
 		t.delays,
 	}
 }
 
 // Delays returns the progress of delayed messages. Its map must not be changed.
-func (t *Tables) Delays() progress.DelayOffsets {
+func (t *Tables) Delays() tables.DelayOffsets {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.delays

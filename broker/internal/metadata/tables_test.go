@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // load returns the tables of a directory, and the number of calls of Options.Changed.
@@ -77,19 +77,19 @@ func TestFilesAreWrittenOnlyBetweenLoadAndClose(t *testing.T) {
 }
 
 func TestLostEntriesAreRestoredButNotDeletedGroups(t *testing.T) {
-	tables, _ := load(t, t.TempDir(), 1<<20)
-	_, err := tables.EnsureGroup("deleted")
+	meta, _ := load(t, t.TempDir(), 1<<20)
+	_, err := meta.EnsureGroup("deleted")
 	must(t, err)
-	tables.DeleteGroup("deleted")
-	consumers := progress.NewConsumers(nil)
+	meta.DeleteGroup("deleted")
+	consumers := tables.NewConsumers(nil)
 	consumers.Commit("T", "lost", 0, 1)
 	consumers.Commit("T", "deleted", 0, 1)
-	tables.RestoreGroups(consumers.Offsets())
-	if _, back := tables.Group("deleted"); back || !tables.IsInitialGroup("lost") {
-		t.Errorf("groups %v", tables.Snapshot().Groups.Table)
+	meta.RestoreGroups(consumers.Offsets())
+	if _, back := meta.Group("deleted"); back || !meta.IsInitialGroup("lost") {
+		t.Errorf("groups %v", meta.Snapshot().Groups.Table)
 	}
-	restored := tables.RestoreTopics([]consumequeue.Named{{Topic: "T", ID: 2}, {Topic: "T"}, {Topic: "c", ID: 20}})
-	if topic, _ := tables.Topic("T"); fmt.Sprint(restored) != "[T]" || topic.ReadQueues != 3 {
+	restored := meta.RestoreTopics([]consumequeue.Named{{Topic: "T", ID: 2}, {Topic: "T"}, {Topic: "c", ID: 20}})
+	if topic, _ := meta.Topic("T"); fmt.Sprint(restored) != "[T]" || topic.ReadQueues != 3 {
 		t.Errorf("restored %v, with %+v", restored, topic)
 	}
 }
@@ -99,16 +99,16 @@ func TestGroupWithoutSettingsIsDeletedOnlyByEvidence(t *testing.T) {
 	must(t, os.Mkdir(filepath.Join(dir, "config"), 0o755))
 	ofRocketMQ := `{"subscriptionGroupTable":{"billing":{"groupName":"billing"}}}`
 	must(t, os.WriteFile(filepath.Join(dir, "config", "subscriptionGroup.json"), []byte(ofRocketMQ), 0o644))
-	tables, _ := load(t, dir, 1<<20)
-	consumers := progress.NewConsumers(nil)
+	meta, _ := load(t, dir, 1<<20)
+	consumers := tables.NewConsumers(nil)
 	consumers.Commit("T", "of-rocketmq", 0, 1)
-	tables.RestoreGroups(consumers.Offsets())
-	if !tables.IsDeletedGroup("unknown") {
+	meta.RestoreGroups(consumers.Offsets())
+	if !meta.IsDeletedGroup("unknown") {
 		t.Error("a group that the table of RocketMQ lacks is not deleted")
 	}
-	tables.DeleteGroup("deleted") // from now on the table records deletions
+	meta.DeleteGroup("deleted") // from now on the table records deletions
 	for name, want := range map[string]bool{"billing": false, "unknown": false, "of-rocketmq": true, "deleted": true} {
-		if got := tables.IsDeletedGroup(name); got != want {
+		if got := meta.IsDeletedGroup(name); got != want {
 			t.Errorf("%s is deleted: %t, want %t", name, got, want)
 		}
 	}
@@ -140,20 +140,20 @@ func TestFullTablesRefuseNewEntries(t *testing.T) {
 }
 
 func TestUpdateOfAGroupLeavesSnapshotsAlone(t *testing.T) {
-	tables, changes := load(t, t.TempDir(), 1<<20)
-	increment := func(g *progress.Group, exists bool) bool {
+	meta, changes := load(t, t.TempDir(), 1<<20)
+	increment := func(g *tables.Group, exists bool) bool {
 		g.RetryQueues++
 		return exists
 	}
-	must(t, tables.UpdateGroup("g", increment))
-	if _, exists := tables.Group("g"); exists || *changes != 0 {
+	must(t, meta.UpdateGroup("g", increment))
+	if _, exists := meta.Group("g"); exists || *changes != 0 {
 		t.Fatal("a declined update has created the group")
 	}
-	_, err := tables.EnsureGroup("g")
+	_, err := meta.EnsureGroup("g")
 	must(t, err)
-	before := tables.Snapshot()
-	must(t, tables.UpdateGroup("g", increment))
-	if g, _ := tables.Group("g"); g.RetryQueues != 2 || before.Groups.Table["g"].RetryQueues != 1 {
+	before := meta.Snapshot()
+	must(t, meta.UpdateGroup("g", increment))
+	if g, _ := meta.Group("g"); g.RetryQueues != 2 || before.Groups.Table["g"].RetryQueues != 1 {
 		t.Errorf("the group is %+v, and was %+v", g, before.Groups.Table["g"])
 	}
 }

@@ -7,35 +7,35 @@ import (
 
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // defaultQueues is the number of queues of the template topic in a new store.
 const defaultQueues = 8
 
 // topicEntries are the topics while their lock is held.
-type topicEntries = catalog.Entries[progress.Topic]
+type topicEntries = catalog.Entries[tables.Topic]
 
 // Topic returns the configuration of a topic.
-func (t *Tables) Topic(name string) (progress.Topic, bool) {
+func (t *Tables) Topic(name string) (tables.Topic, bool) {
 	return t.topics.Get(name)
 }
 
 // TopicEntry returns a topic or its deletion.
-func (t *Tables) TopicEntry(name string) catalog.Entry[progress.Topic] {
+func (t *Tables) TopicEntry(name string) catalog.Entry[tables.Topic] {
 	return t.topics.Entry(name)
 }
 
 // TopicsSince returns the topics that were created or changed after a version, with the present version. ok is false if
 // they are not known: after a merge, or after thousands of changes.
-func (t *Tables) TopicsSince(version progress.DataVersion) (changed progress.Configs[progress.Topic], ok bool) {
+func (t *Tables) TopicsSince(version tables.DataVersion) (changed tables.Configs[tables.Topic], ok bool) {
 	return t.topics.ChangesSince(version)
 }
 
 // SetTopic creates or changes a topic, unless a limit would be exceeded.
-func (t *Tables) SetTopic(name string, topic progress.Topic) error {
+func (t *Tables) SetTopic(name string, topic tables.Topic) error {
 	return change(t, t.topics.Table, func(all *topicEntries) (bool, error) {
 		if old, ok := all.Get(name); ok && equalTopics(&old, &topic) {
 			return false, nil
@@ -55,12 +55,12 @@ func (t *Tables) DeleteTopic(name string) {
 }
 
 // EnsureTopic returns a topic, and creates it with the given number of queues if it does not exist.
-func (t *Tables) EnsureTopic(name string, queues int32) (progress.Topic, error) {
+func (t *Tables) EnsureTopic(name string, queues int32) (tables.Topic, error) {
 	return t.EnsureTopicWith(name, catalog.NewTopic(queues))
 }
 
 // InheritTopic returns the settings of a topic that a message creates from a template. Source: TopicConfigManager.
-func InheritTopic(template *progress.Topic, queues int32) progress.Topic {
+func InheritTopic(template *tables.Topic, queues int32) tables.Topic {
 	topic := catalog.NewTopic(min(queues, template.WriteQueues))
 	topic.Perm = template.Perm &^ protocol.PermInherit
 	topic.FilterType = template.FilterType
@@ -68,7 +68,7 @@ func InheritTopic(template *progress.Topic, queues int32) progress.Topic {
 }
 
 // EnsureTopicWith returns a topic, and creates it with the given settings if it does not exist.
-func (t *Tables) EnsureTopicWith(name string, initial progress.Topic) (topic progress.Topic, err error) {
+func (t *Tables) EnsureTopicWith(name string, initial tables.Topic) (topic tables.Topic, err error) {
 	err = change(t, t.topics.Table, func(all *topicEntries) (bool, error) {
 		var ok bool
 		if topic, ok = all.Get(name); ok {
@@ -104,8 +104,8 @@ func (t *Tables) RestoreTopics(queues []consumequeue.Named) (restored []string) 
 	if len(queues) == 0 {
 		return nil
 	}
-	lost := map[string]progress.Topic{}
-	t.EditTopics(func(topics *progress.Configs[progress.Topic]) bool {
+	lost := map[string]tables.Topic{}
+	t.EditTopics(func(topics *tables.Configs[tables.Topic]) bool {
 		for _, q := range queues {
 			if _, ok := topics.Table[q.Topic]; !ok {
 				lost[q.Topic] = catalog.NewTopic(max(lost[q.Topic].ReadQueues, q.ID+1))
@@ -117,13 +117,13 @@ func (t *Tables) RestoreTopics(queues []consumequeue.Named) (restored []string) 
 }
 
 // addSystemTopics adds the topics that each broker needs to a table, and adapts them to the options of this one.
-func (t *Tables) addSystemTopics(c *progress.Configs[progress.Topic]) {
-	missing := t.missingSystemTopics(func(name string) (progress.Topic, bool) {
+func (t *Tables) addSystemTopics(c *tables.Configs[tables.Topic]) {
+	missing := t.missingSystemTopics(func(name string) (tables.Topic, bool) {
 		topic, ok := c.Table[name]
 		return topic, ok
 	})
 	if len(missing) > 0 {
-		all := make(map[string]progress.Topic, len(c.Table)+len(missing))
+		all := make(map[string]tables.Topic, len(c.Table)+len(missing))
 		maps.Copy(all, c.Table)
 		maps.Copy(all, missing)
 		c.Table = all
@@ -131,9 +131,9 @@ func (t *Tables) addSystemTopics(c *progress.Configs[progress.Topic]) {
 }
 
 // missingSystemTopics returns the topics that this broker needs, and that a table lacks or has with other settings.
-func (t *Tables) missingSystemTopics(get func(name string) (progress.Topic, bool)) map[string]progress.Topic {
+func (t *Tables) missingSystemTopics(get func(name string) (tables.Topic, bool)) map[string]tables.Topic {
 	const readWrite = protocol.PermRead | protocol.PermWrite
-	missing := map[string]progress.Topic{}
+	missing := map[string]tables.Topic{}
 	set := func(name string, perm, queues int32) {
 		old, ok := get(name)
 		topic := old
@@ -168,7 +168,7 @@ func (t *Tables) missingSystemTopics(get func(name string) (progress.Topic, bool
 	return missing
 }
 
-func equalTopics(a, b *progress.Topic) bool {
+func equalTopics(a, b *tables.Topic) bool {
 	return a.Perm == b.Perm && a.ReadQueues == b.ReadQueues && a.WriteQueues == b.WriteQueues && a.Order == b.Order &&
 		a.FilterType == b.FilterType && a.SysFlag == b.SysFlag && maps.Equal(a.Attributes, b.Attributes) &&
 		hasAgeMember(a) == hasAgeMember(b)

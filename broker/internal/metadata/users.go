@@ -17,7 +17,7 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/base/textfile"
-	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/internal/files/tables"
 )
 
 const maxUsersFile = 4 << 20 // bytes
@@ -29,10 +29,10 @@ type Users[U any] struct {
 	admin remoting.Credentials
 	rules *UserRules[U] // a pointer, because acl.Table has to stay comparable
 	aead  cipher.AEAD
-	users atomic.Pointer[progress.Configs[U]] // a stored value is never changed
+	users atomic.Pointer[tables.Configs[U]] // a stored value is never changed
 
-	mu    sync.Mutex           // held while users is replaced or saved
-	saved *progress.Configs[U] // the content of the file, or nil if there is none; guarded by mu
+	mu    sync.Mutex         // held while users is replaced or saved
+	saved *tables.Configs[U] // the content of the file, or nil if there is none; guarded by mu
 }
 
 // UserRules are what [Users] needs to know about a user.
@@ -45,7 +45,7 @@ type UserRules[U any] struct {
 // LoadUsers reads a file of users, if it exists.
 func LoadUsers[U any](path string, admin remoting.Credentials, rules UserRules[U]) (*Users[U], error) {
 	t := &Users[U]{path: path, admin: admin, rules: &rules}
-	t.users.Store(new(progress.Configs[U]))
+	t.users.Store(new(tables.Configs[U]))
 	if err := t.Reload(); err != nil {
 		return nil, err
 	}
@@ -65,7 +65,7 @@ func LoadUsers[U any](path string, admin remoting.Credentials, rules UserRules[U
 func (t *Users[U]) Admin() remoting.Credentials { return t.admin }
 
 // All returns the users. Their maps must not be changed.
-func (t *Users[U]) All() progress.Configs[U] { return *t.users.Load() }
+func (t *Users[U]) All() tables.Configs[U] { return *t.users.Load() }
 
 // Seal encrypts text with the key that all brokers with the same administrator share.
 func (t *Users[U]) Seal(text []byte) []byte { return t.aead.Seal(nil, nil, text, nil) }
@@ -77,7 +77,7 @@ func (t *Users[U]) Unseal(sealed []byte) ([]byte, error) { return t.aead.Open(ni
 func (t *Users[U]) Reload() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	stored := new(progress.Configs[U])
+	stored := new(tables.Configs[U])
 	text, err := os.ReadFile(t.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		t.saved = nil
@@ -116,7 +116,7 @@ func (t *Users[U]) Change(name string, change func(*U) (*U, error)) error {
 }
 
 // Draft returns the users as they are after a change.
-func (t *Users[U]) Draft(name string, change func(*U) (*U, error)) (progress.Configs[U], error) {
+func (t *Users[U]) Draft(name string, change func(*U) (*U, error)) (tables.Configs[U], error) {
 	next := *t.users.Load()
 	if name == t.admin.AccessKey {
 		return next, fmt.Errorf("user %q is set at the start of the broker, and cannot be changed", name)
@@ -142,7 +142,7 @@ func (t *Users[U]) Draft(name string, change func(*U) (*U, error)) (progress.Con
 
 // Edit replaces the users in memory if change returns true. change must replace the maps instead of changing them.
 // Save writes the result.
-func (t *Users[U]) Edit(change func(*progress.Configs[U]) bool) {
+func (t *Users[U]) Edit(change func(*tables.Configs[U]) bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if next := *t.users.Load(); change(&next) {
@@ -150,7 +150,7 @@ func (t *Users[U]) Edit(change func(*progress.Configs[U]) bool) {
 	}
 }
 
-func encodeUsers[U any](u *progress.Configs[U]) []byte {
+func encodeUsers[U any](u *tables.Configs[U]) []byte {
 	text, _ := json.Marshal(u) // cannot fail
 	return text
 }
@@ -164,11 +164,11 @@ func (t *Users[U]) Merge(exported []byte) (differed bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("decrypt users: all brokers need the same administrator and password: %w", err)
 	}
-	var from progress.Configs[U]
+	var from tables.Configs[U]
 	if err := json.Unmarshal(text, &from); err != nil {
 		return false, err
 	}
-	t.Edit(func(own *progress.Configs[U]) bool {
+	t.Edit(func(own *tables.Configs[U]) bool {
 		changed, newer := own.Merge(from)
 		differed = changed || newer
 		return changed
@@ -188,7 +188,7 @@ func (t *Users[U]) Save() (err error) {
 	return err
 }
 
-// write replaces the file. Unlike a [progress.File] it is private, and has no backup that could restore a revoked user.
+// write replaces the file. Unlike a [tables.File] it is private, and has no backup that could restore a revoked user.
 func (t *Users[U]) write(text []byte) error {
 	dir, temp := filepath.Dir(t.path), t.path+".tmp"
 	err := fsutil.MkdirAll(dir, 0o755)

@@ -18,11 +18,11 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/quota"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/files/positions"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	nodeoffsets "github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
-	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -50,7 +50,7 @@ func (o *Offsets) Attach(store *warmlog.Store) {
 }
 
 // Progress returns the table for the current epoch. Call Check before you add a position to it.
-func (o *Offsets) Progress() *progress.Consumers { return o.table.Current() }
+func (o *Offsets) Progress() *tables.Consumers { return o.table.Current() }
 
 // Check returns an error if a group cannot have progress on a queue: the queue or the group does not exist, or the
 // table is full.

@@ -164,9 +164,8 @@ func (s *Service) isForwarding(ctx context.Context, name string) (is bool) {
 // CommitPositions advances the progress of all groups to their positions. A new master needs that, because its progress
 // can be some seconds older than its log.
 func (s *Service) CommitPositions(ctx context.Context) {
-	allQueues := func(string, int32) (int64, bool) { return 0, true }
-	for _, lag := range s.o.Progress().Lags(allQueues) {
-		t := Target{lag.Group, lag.Topic, lag.QueueID}
+	for k := range s.o.Progress().All() {
+		t := Target{k.Group, k.Topic, k.Queue}
 		leases, err := s.openLeases(t)
 		if err != nil {
 			continue

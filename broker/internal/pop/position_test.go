@@ -4,10 +4,10 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // Without saved progress, a group has no lag after a kill.
@@ -19,7 +19,7 @@ func TestOnlyTheFirstPopOfAGroupSaves(t *testing.T) {
 			t.Errorf("%d saves after the pop of offset %d, want 1", n, first)
 		}
 	}
-	f.consumers = progress.NewConsumers(nil) // a crash that loses the save
+	f.consumers = tables.NewConsumers(nil) // a crash that loses the save
 	f.expectPop(StartFirst, 4)
 }
 
@@ -43,7 +43,7 @@ func TestQueueIsIdleOnlyWithoutMessagesAndLeases(t *testing.T) {
 	behind := f.consumers.Offsets()
 	f.ack(0)
 	expectIdle("after the acknowledgement", true)
-	f.consumers = progress.NewConsumers(behind)
+	f.consumers = tables.NewConsumers(behind)
 	expectIdle("with old progress", false)
 	f.expectPop(StartFirst)
 	expectIdle("when the progress has caught up", true)

@@ -11,8 +11,8 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/generation"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/workqueue"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // queueBytes is the approximate memory of a waiting pop for each of its queues.
@@ -175,10 +175,10 @@ func (r *Reader) Peek(ctx context.Context) (Result, error) {
 
 // checkSettings returns the current settings of the topic and of the group, or an error if they or the permissions of
 // the client forbid the request.
-func (r *Reader) checkSettings() (progress.Topic, progress.Group, error) {
+func (r *Reader) checkSettings() (tables.Topic, tables.Group, error) {
 	if r.request.Authorize != nil {
 		if err := r.request.Authorize(); err != nil {
-			return progress.Topic{}, progress.Group{}, err
+			return tables.Topic{}, tables.Group{}, err
 		}
 	}
 	s, t := r.s, r.request.Target
@@ -195,12 +195,12 @@ func (s *Service) CheckReadable(t Target) error {
 	topic, topicExists := s.o.Tables.Topic(t.Topic)
 	settings, groupExists := s.o.Tables.Group(t.Group)
 	if !groupExists {
-		settings = progress.NewGroup()
+		settings = tables.NewGroup()
 	}
 	return s.refusalOf(t, topic, topicExists, settings)
 }
 
-func (s *Service) refusalOf(t Target, topic progress.Topic, topicExists bool, settings progress.Group) error {
+func (s *Service) refusalOf(t Target, topic tables.Topic, topicExists bool, settings tables.Group) error {
 	if s.o.CheckRead != nil {
 		if err := s.o.CheckRead(); err != nil {
 			return err

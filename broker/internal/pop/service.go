@@ -26,10 +26,10 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/traffic"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/group"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/node/waitline"
 	"github.com/warmlog/warmlog/internal/node/workqueue"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // Options connect a Service with the rest of the broker.
@@ -51,7 +51,7 @@ type Options struct {
 	IsDeleting func(Target) bool
 
 	// Progress returns the progress of consumer groups.
-	Progress func() *progress.Consumers
+	Progress func() *tables.Consumers
 	// AwaitProgress waits until that progress is complete after a start.
 	AwaitProgress func() error
 	// Commit checks and stores the progress of a group.

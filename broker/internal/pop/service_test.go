@@ -11,13 +11,13 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/metadata"
 	"github.com/warmlog/warmlog/broker/internal/traffic"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/node/workqueue"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/schedule"
 )
 
@@ -30,29 +30,29 @@ var (
 type fixture struct {
 	*Service
 	t         *testing.T
-	consumers *progress.Consumers
+	consumers *tables.Consumers
 	seconds   atomic.Int64
 	saves     atomic.Int64
 }
 
 // start returns a fixture whose target has the given number of messages. No queue is young.
 func start(t *testing.T, messages int) *fixture {
-	f := &fixture{t: t, consumers: progress.NewConsumers(nil)}
+	f := &fixture{t: t, consumers: tables.NewConsumers(nil)}
 	clock := func() time.Time { return time.Unix(1_800_000_000+f.seconds.Load(), 0) }
 	store := storetest.Create(t, t.TempDir(), warmlog.Options{Clock: clock})
 	scheduler, err := schedule.Open(store, schedule.Options{})
 	must(t, err)
 	t.Cleanup(func() { must(t, scheduler.Close()) })
-	tables := metadata.New(metadata.Options{MaxBytes: 1 << 20, Changed: func() {}})
-	_, err = tables.EnsureTopic("T", 1)
+	meta := metadata.New(metadata.Options{MaxBytes: 1 << 20, Changed: func() {}})
+	_, err = meta.EnsureTopic("T", 1)
 	must(t, err)
 	f.Service = New(Options{
 		Store:         store,
 		Journal:       journal.Find(scheduler.Store()),
-		Tables:        tables,
+		Tables:        meta,
 		Traffic:       traffic.New(),
 		RequireMaster: func() error { return nil },
-		Progress:      func() *progress.Consumers { return f.consumers },
+		Progress:      func() *tables.Consumers { return f.consumers },
 		AwaitProgress: func() error { return nil },
 		Commit: func(topic, group string, queue int32, offset int64) error {
 			f.consumers.Commit(topic, group, queue, offset)
@@ -152,7 +152,7 @@ func TestOldProgressCatchesUpWithTheLog(t *testing.T) {
 	f.expectPop(StartFirst, 0, 1)
 	saved := f.consumers.Offsets()
 	f.ack(0)
-	f.consumers = progress.NewConsumers(saved)
+	f.consumers = tables.NewConsumers(saved)
 	f.expectProgress(0)
 	f.CommitPositions(t.Context())
 	f.expectProgress(1)

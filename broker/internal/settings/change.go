@@ -12,8 +12,8 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/metadata"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/catalog"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // Change changes the topic or group of a key, and returns when the change is confirmed like a message. change makes it
@@ -199,7 +199,7 @@ func (l *Log) awaitEarlier(ctx context.Context, records ...record) error {
 // EnsureTopic is [metadata.Tables.EnsureTopicWith] for the topic of a message. It does not wait for slaves: the record
 // precedes the message, and is confirmed with it. If the master refuses the record, the topic is not created. If
 // messages wait for no slave, a fail-over can lose them, too, and the topic needs no record.
-func (l *Log) EnsureTopic(ctx context.Context, name string, initial progress.Topic) (topic progress.Topic, err error) {
+func (l *Log) EnsureTopic(ctx context.Context, name string, initial tables.Topic) (topic tables.Topic, err error) {
 	r := record{Key: Key{Topics, name}}
 	if !l.o.WaitsForSlaves() || !l.isRecorded(ctx, r.Key) {
 		return l.o.Tables.EnsureTopicWith(name, initial)

@@ -6,8 +6,8 @@ import (
 
 	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/internal/metadata"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/catalog"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // table is a table of any type, with entries as JSON.
@@ -37,16 +37,16 @@ type typedTable[V any] struct {
 	get         func(name string) catalog.Entry[V]
 	describe    func() catalog.Revision
 	put         func(names []string, at int64, choose catalog.Chooser[V]) (changed bool)
-	edit        func(func(*progress.Configs[V]) bool)
+	edit        func(func(*tables.Configs[V]) bool)
 	encodeValue func(value *V, name string) []byte
 	decodeValue func(name string, text []byte) (V, error)
 	snapshot    func() func(extraMembers) []byte
-	decodeTable func(data []byte) (progress.Configs[V], extraMembers, error)
+	decodeTable func(data []byte) (tables.Configs[V], extraMembers, error)
 }
 
 func (t *typedTable[V]) entry(name string) entry { return t.encodeEntry(name, t.get(name)) }
 
-func (t *typedTable[V]) entryIn(c progress.Configs[V], name string) entry {
+func (t *typedTable[V]) entryIn(c tables.Configs[V], name string) entry {
 	return t.encodeEntry(name, catalog.EntryOf(c, name))
 }
 
@@ -88,7 +88,7 @@ func (t *typedTable[V]) parse(data []byte) (func(admitter) metadata.Merged, send
 		origins = nil
 	}
 	return func(admit admitter) (m metadata.Merged) {
-		t.edit(func(own *progress.Configs[V]) bool {
+		t.edit(func(own *tables.Configs[V]) bool {
 			for name, from := range origins {
 				isNewer := theirs.Stamps[name] > catalog.StampOf(*own, name)
 				if !admit(name, from, func() entry { return t.entryIn(theirs, name) }, isNewer) {
@@ -111,7 +111,7 @@ type extraMembers struct {
 }
 
 // addTo returns the unknown members of a table with these among them.
-func (m extraMembers) addTo(rest progress.Members) progress.Members {
+func (m extraMembers) addTo(rest tables.Members) tables.Members {
 	if len(m.Origins) == 0 && !m.LacksAges && !m.HasAges {
 		return rest
 	}
@@ -123,35 +123,35 @@ func (m extraMembers) addTo(rest progress.Members) progress.Members {
 	return text
 }
 
-func extraMembersIn(rest progress.Members) (m extraMembers, err error) {
+func extraMembersIn(rest tables.Members) (m extraMembers, err error) {
 	if rest != nil {
 		err = json.Unmarshal(rest, &m)
 	}
 	return m, err
 }
 
-func topicTable(tables *metadata.Tables) *typedTable[progress.Topic] {
-	return &typedTable[progress.Topic]{
-		get: tables.TopicEntry,
+func topicTable(meta *metadata.Tables) *typedTable[tables.Topic] {
+	return &typedTable[tables.Topic]{
+		get: meta.TopicEntry,
 		describe: func() catalog.Revision {
-			topics, _ := tables.Revisions()
+			topics, _ := meta.Revisions()
 			return topics
 		},
-		put:         tables.PutTopics,
-		edit:        tables.EditTopics,
-		encodeValue: (*progress.Topic).Encode,
+		put:         meta.PutTopics,
+		edit:        meta.EditTopics,
+		encodeValue: (*tables.Topic).Encode,
 		decodeValue: catalog.DecodeTopic,
 		snapshot: func() func(extraMembers) []byte {
-			all := tables.Snapshot().Topics
+			all := meta.Snapshot().Topics
 			return func(extra extraMembers) []byte {
 				all.Rest = extra.addTo(all.Rest)
 				return all.Encode()
 			}
 		},
-		decodeTable: func(data []byte) (progress.Configs[progress.Topic], extraMembers, error) {
-			all, err := progress.ParseTopics(metadata.TopicsTable, data)
+		decodeTable: func(data []byte) (tables.Configs[tables.Topic], extraMembers, error) {
+			all, err := tables.ParseTopics(metadata.TopicsTable, data)
 			if err != nil {
-				return progress.Configs[progress.Topic]{}, extraMembers{}, err
+				return tables.Configs[tables.Topic]{}, extraMembers{}, err
 			}
 			extra, err := extraMembersIn(all.Rest)
 			return all.Configs, extra, err
@@ -159,34 +159,34 @@ func topicTable(tables *metadata.Tables) *typedTable[progress.Topic] {
 	}
 }
 
-func groupTable(tables *metadata.Tables) *typedTable[progress.Group] {
-	return &typedTable[progress.Group]{
-		get: tables.GroupEntry,
+func groupTable(meta *metadata.Tables) *typedTable[tables.Group] {
+	return &typedTable[tables.Group]{
+		get: meta.GroupEntry,
 		describe: func() catalog.Revision {
-			_, groups := tables.Revisions()
+			_, groups := meta.Revisions()
 			return groups
 		},
-		put:         tables.PutGroups,
-		edit:        tables.EditGroups,
-		encodeValue: (*progress.Group).Encode,
-		decodeValue: func(name string, text []byte) (progress.Group, error) {
-			one, err := progress.ParseGroups("record", catalog.TableOfOne("subscriptionGroupTable", name, text))
+		put:         meta.PutGroups,
+		edit:        meta.EditGroups,
+		encodeValue: (*tables.Group).Encode,
+		decodeValue: func(name string, text []byte) (tables.Group, error) {
+			one, err := tables.ParseGroups("record", catalog.TableOfOne("subscriptionGroupTable", name, text))
 			if err != nil {
-				return progress.Group{}, err
+				return tables.Group{}, err
 			}
 			return one.Table[name], nil
 		},
 		snapshot: func() func(extraMembers) []byte {
-			all := tables.Snapshot().Groups
+			all := meta.Snapshot().Groups
 			return func(extra extraMembers) []byte {
 				all.Rest = extra.addTo(all.Rest)
 				return all.Encode()
 			}
 		},
-		decodeTable: func(data []byte) (progress.Configs[progress.Group], extraMembers, error) {
-			all, err := progress.ParseGroups(metadata.GroupsTable, data)
+		decodeTable: func(data []byte) (tables.Configs[tables.Group], extraMembers, error) {
+			all, err := tables.ParseGroups(metadata.GroupsTable, data)
 			if err != nil {
-				return progress.Configs[progress.Group]{}, extraMembers{}, err
+				return tables.Configs[tables.Group]{}, extraMembers{}, err
 			}
 			extra, err := extraMembersIn(all.Rest)
 			return all.Configs, extra, err
@@ -196,13 +196,13 @@ func groupTable(tables *metadata.Tables) *typedTable[progress.Group] {
 
 // usersDocument is the result of [acl.Table.Export] with the origins, before the encryption.
 type usersDocument struct {
-	progress.Configs[acl.User]
+	tables.Configs[acl.User]
 	extraMembers
 }
 
 // putUsers is like [metadata.Tables.PutTopics].
 func putUsers(
-	c *progress.Configs[acl.User], names []string, at int64, choose catalog.Chooser[acl.User],
+	c *tables.Configs[acl.User], names []string, at int64, choose catalog.Chooser[acl.User],
 ) (changed bool) {
 	last := c.Version.Timestamp
 	for _, name := range names {
@@ -227,7 +227,7 @@ func userTable(users *metadata.Users[acl.User]) *typedTable[acl.User] {
 			return catalog.Revision{Version: all.Version, HasStamps: all.Stamps != nil}
 		},
 		put: func(names []string, at int64, choose catalog.Chooser[acl.User]) (changed bool) {
-			users.Edit(func(c *progress.Configs[acl.User]) bool {
+			users.Edit(func(c *tables.Configs[acl.User]) bool {
 				changed = putUsers(c, names, at, choose)
 				return changed
 			})
@@ -249,7 +249,7 @@ func userTable(users *metadata.Users[acl.User]) *typedTable[acl.User] {
 				return users.Seal(text)
 			}
 		},
-		decodeTable: func(data []byte) (progress.Configs[acl.User], extraMembers, error) {
+		decodeTable: func(data []byte) (tables.Configs[acl.User], extraMembers, error) {
 			var d usersDocument
 			text, err := users.Unseal(data)
 			if err != nil {

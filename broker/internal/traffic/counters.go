@@ -18,7 +18,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/internal/quota"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/internal/node/topiclag"
 )
 
 // Counters counts the traffic since the broker was opened.
@@ -198,7 +198,7 @@ func (c *Counters) Prune(currentTables func() metadata.Snapshot) {
 	c.mu.Unlock()
 	tables := currentTables()
 	deleted := func(k Key) bool {
-		if k.Topic == progress.Others {
+		if k.Topic == topiclag.Others {
 			return false
 		}
 		_, topicExists := tables.Topics.Table[k.Topic]

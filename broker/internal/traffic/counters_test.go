@@ -9,7 +9,8 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/metadata"
-	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/internal/files/tables"
+	"github.com/warmlog/warmlog/internal/node/topiclag"
 )
 
 func TestRatesCoverTheirWindowsOnly(t *testing.T) {
@@ -80,12 +81,12 @@ func TestFlowsAreBoundedAndEndWithTheirTopic(t *testing.T) {
 	}
 	c.AddSentBack("kept", "deleted")
 	in := c.Totals().In
-	if rest := in[Key{progress.Others, progress.Others, KindNormal}]; len(in) != MaxFlows+1 || rest.Messages != 10 {
+	if rest := in[Key{topiclag.Others, topiclag.Others, KindNormal}]; len(in) != MaxFlows+1 || rest.Messages != 10 {
 		t.Errorf("%d flows, the rest is %+v", len(in), rest)
 	}
-	var tables metadata.Snapshot
-	tables.Topics.Set("kept", &progress.Topic{})
-	c.Prune(func() metadata.Snapshot { return tables })
+	var meta metadata.Snapshot
+	meta.Topics.Set("kept", &tables.Topic{})
+	c.Prune(func() metadata.Snapshot { return meta })
 	if left := c.Totals(); len(left.In) != 2 || len(left.Out) != 0 {
 		t.Errorf("%d and %d flows are left", len(left.In), len(left.Out))
 	}

@@ -5,8 +5,8 @@ import (
 
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/internal/quota"
+	"github.com/warmlog/warmlog/internal/node/topiclag"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // Values of the label message_type. Source: TopicMessageType.
@@ -82,7 +82,7 @@ func (all flows) get(k Key, limit *quota.Limit, ownerOf func(Key) quota.Owner) *
 		charge.Owner = ownerOf(k)
 	}
 	if limit.Take(charge, len(all)) != nil {
-		k.Topic, k.Group, charge = progress.Others, progress.Others, quota.Charge{}
+		k.Topic, k.Group, charge = topiclag.Others, topiclag.Others, quota.Charge{}
 	}
 	if all[k] == nil {
 		// The names are parts of a request, which must not stay in memory.

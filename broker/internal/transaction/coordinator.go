@@ -34,13 +34,13 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/internal/quota"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/node/workqueue"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // Source: TransactionalMessageUtil, MessageConst.
@@ -85,7 +85,7 @@ type Options struct {
 	Logger    *slog.Logger
 
 	// Progress returns the progress of consumer groups.
-	Progress func() *progress.Consumers
+	Progress func() *tables.Consumers
 	// Bounds returns the bounds of a queue, or 0 and 0 if it does not exist.
 	Bounds func(topic string, queue int32) (low, high int64, err error)
 	// MayPublish reports whether a producer has the permission to send to a topic.

@@ -13,10 +13,10 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/metadata"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/internal/quota"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/schedule"
 )
 
@@ -46,7 +46,7 @@ func (f *fixture) open(settings Settings) {
 	must(t, err)
 	t.Cleanup(func() { must(t, scheduler.Close()) })
 	f.scheduler = scheduler
-	consumers := progress.NewConsumers(nil)
+	consumers := tables.NewConsumers(nil)
 	f.Coordinator, err = Open(Options{
 		Settings:  settings,
 		Store:     f.store,
@@ -54,7 +54,7 @@ func (f *fixture) open(settings Settings) {
 		Tables:    metadata.New(metadata.Options{MaxBytes: 1 << 20, Changed: func() {}}),
 		Producers: clients.NewProducers(0),
 		Logger:    slog.New(slog.DiscardHandler),
-		Progress:  func() *progress.Consumers { return consumers },
+		Progress:  func() *tables.Consumers { return consumers },
 		Bounds: func(topic string, queue int32) (int64, int64, error) {
 			low, high, _ := f.store.QueueBounds(t.Context(), topic, queue) // 0 for an unknown queue
 			return low, high, nil

@@ -9,7 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/base/fastjson"
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/internal/files/tables"
 )
 
 func configFile(paths layout.Store, name string) string { return filepath.Join(paths.Config(), name) }
@@ -71,7 +71,7 @@ func (o orderedPop) offsets() (all []int64) {
 // readOrders returns the ordered pops. If the file is corrupt, their messages are only delivered again earlier.
 func readOrders(paths layout.Store) map[target]orderedPop {
 	type file struct {
-		Table map[progress.Key]map[int32]orderedPop `json:"table"`
+		Table map[tables.Key]map[int32]orderedPop `json:"table"`
 	}
 	orders, err := readConfig[file](configFile(paths, "consumerOrderInfo.json"))
 	if err != nil {
@@ -94,7 +94,7 @@ const modesFile = "messageRequestMode.json"
 type Mode struct {
 	Group, Topic string
 	Pops         bool
-	Share        int32 // see progress.Group.PopTopics
+	Share        int32 // see tables.Group.PopTopics
 }
 
 // ReadModes returns the modes that RocketMQ has saved in a store.

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // Obstacle is state of RocketMQ that the broker cannot continue.
@@ -48,7 +48,7 @@ func Unsupported(paths layout.Store) []Obstacle {
 	text, _ := os.ReadFile(mappings) // most stores have none
 	static := int64(bytes.Count(text, []byte(`"hostedQueues"`)))
 	topicsFile := configFile(paths, "topics.json")
-	if topics, _, err := progress.LoadTopics(topicsFile); err == nil { // the broker reports an error
+	if topics, _, err := tables.LoadTopics(topicsFile); err == nil { // the broker reports an error
 		for _, topic := range topics.Table {
 			if topic.Attributes["cleanup.policy"] == "COMPACTION" {
 				compacted++

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/internal/files/tables"
 )
 
 const (
@@ -137,15 +137,15 @@ func (t Tables) retryGroups(topic string) (groups []string) {
 
 // loadTables reads the tables from their files. One that cannot be read is empty: the broker reports that.
 func loadTables(paths layout.Store) Tables {
-	t := Tables{Progress: progress.NewConsumers(nil)}
-	if topics, _, err := progress.LoadTopics(configFile(paths, "topics.json")); err == nil {
+	t := Tables{Progress: tables.NewConsumers(nil)}
+	if topics, _, err := tables.LoadTopics(configFile(paths, "topics.json")); err == nil {
 		t.Topics = topics.Table
 	}
-	if groups, _, err := progress.LoadGroups(configFile(paths, "subscriptionGroup.json")); err == nil {
+	if groups, _, err := tables.LoadGroups(configFile(paths, "subscriptionGroup.json")); err == nil {
 		t.Groups = groups.Table
 	}
-	if offsets, _, err := progress.LoadOffsets(configFile(paths, "consumerOffset.json")); err == nil {
-		t.Progress = progress.NewConsumers(offsets)
+	if offsets, _, err := tables.LoadOffsets(configFile(paths, "consumerOffset.json")); err == nil {
+		t.Progress = tables.NewConsumers(offsets)
 	}
 	return t
 }

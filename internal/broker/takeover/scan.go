@@ -12,9 +12,9 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/progress"
 )
 
 const (
@@ -34,9 +34,9 @@ const (
 // Tables are the topics, the groups and the progress of a broker.
 type Tables struct {
 	Broker   string // its name; empty: unknown, and all pops count as its own
-	Topics   map[string]progress.Topic
-	Groups   map[string]progress.Group
-	Progress *progress.Consumers
+	Topics   map[string]tables.Topic
+	Groups   map[string]tables.Group
+	Progress *tables.Consumers
 }
 
 // target is a group with a queue.

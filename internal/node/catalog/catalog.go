@@ -11,10 +11,10 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/statelog"
 	"github.com/warmlog/warmlog/internal/store/trim"
-	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -46,18 +46,18 @@ type Catalog struct {
 
 	// saving guards the following fields, and is held while the file is written.
 	saving   wake.Mutex
-	file     *progress.File       // nil after Close, and if unusable is set
-	unusable error                // why the file cannot be read; never changes after Load
-	saved    mark                 // of the file
-	nextSave time.Time            // see pausePerByte
-	loaded   progress.DataVersion // of the table; never changes after Load
+	file     *tables.File       // nil after Close, and if unusable is set
+	unusable error              // why the file cannot be read; never changes after Load
+	saved    mark               // of the file
+	nextSave time.Time          // see pausePerByte
+	loaded   tables.DataVersion // of the table; never changes after Load
 
 	// mu guards the following fields. The table changes together with them.
 	mu         sync.Mutex
 	at         mark
-	rest       progress.Members // the other members of the file
-	isOfBroker bool             // the table is that of a file without a mark, and the log has not been read yet
-	adopted    *snapshot        // takes the place of the table at the next Restore
+	rest       tables.Members // the other members of the file
+	isOfBroker bool           // the table is that of a file without a mark, and the log has not been read yet
+	adopted    *snapshot      // takes the place of the table at the next Restore
 }
 
 // New returns the catalogue of the store in a directory. It does not access files.

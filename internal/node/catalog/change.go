@@ -10,17 +10,17 @@ import (
 	"math"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/statelog"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // Changes of one topic take turns, because each builds on the last one. Those of different topics share their waits.
 
 // maxTableBytes limits the table, so that its file can be loaded and its document be sent.
-const maxTableBytes = progress.MaxFileSize * 3 / 4
+const maxTableBytes = tables.MaxFileSize * 3 / 4
 
 // Change passes a topic to a function, and stores the result unless it is the same. The function learns whether the
 // topic exists, and may refuse the change. Change returns when the record is as safe as an append. isWritten is set if
@@ -86,10 +86,10 @@ func (c *Catalog) submit(
 	return func(ctx context.Context) error { return waitAs(ctx, class) }, err
 }
 
-func (c *Catalog) checkRoom(name string, value *progress.Topic) error {
+func (c *Catalog) checkRoom(name string, value *tables.Topic) error {
 	var growth, size int
-	c.topics.Change(func(all *Entries[progress.Topic]) {
-		growth, size = all.Growth(name, Entry[progress.Topic]{Value: value}).Bytes, all.Size().Bytes
+	c.topics.Change(func(all *Entries[tables.Topic]) {
+		growth, size = all.Growth(name, Entry[tables.Topic]{Value: value}).Bytes, all.Size().Bytes
 	})
 	if growth > 0 && size+growth > maxTableBytes {
 		return fmt.Errorf("%w: the topics have %d bytes, the limit is %d", warmlog.ErrNoSpace, size, maxTableBytes)
@@ -98,7 +98,7 @@ func (c *Catalog) checkRoom(name string, value *progress.Topic) error {
 }
 
 // entry returns a topic as in the file. It keeps what a broker has set in the former entry, which may be nil.
-func (t *Topic) entry(former *progress.Topic) progress.Topic {
+func (t *Topic) entry(former *tables.Topic) tables.Topic {
 	value := NewTopic(t.Queues)
 	if former != nil {
 		value = *former
@@ -137,7 +137,7 @@ func (c *Catalog) Delete(ctx context.Context, name string, submit func(work.Dele
 }
 
 // written returns the entry of a topic after all records in the log, also those that are not confirmed.
-func (c *Catalog) written(ctx context.Context, name string) (e Entry[progress.Topic], _ error) {
+func (c *Catalog) written(ctx context.Context, name string) (e Entry[tables.Topic], _ error) {
 	if err := c.store.Dispatch(ctx); err != nil {
 		return e, err
 	}

@@ -8,8 +8,8 @@ import (
 	"math"
 	"slices"
 
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/store/trim"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // Topic describes a topic: see node.Topic.
@@ -32,7 +32,7 @@ func (c *Catalog) Topic(ctx context.Context, name string) (t Topic, exists bool,
 	if err := c.catchUp(ctx); err != nil {
 		return t, false, err
 	}
-	var entry *progress.Topic
+	var entry *tables.Topic
 	if value, ok := c.topics.Get(name); ok {
 		entry = &value
 	}
@@ -43,7 +43,7 @@ func (c *Catalog) Topic(ctx context.Context, name string) (t Topic, exists bool,
 func (c *Catalog) Table(ctx context.Context) (*Topics, error) { return c.topics, c.catchUp(ctx) }
 
 // describe combines the entry of a topic, which may be nil, with its queues.
-func (c *Catalog) describe(ctx context.Context, name string, entry *progress.Topic) (t Topic, exists bool, _ error) {
+func (c *Catalog) describe(ctx context.Context, name string, entry *tables.Topic) (t Topic, exists bool, _ error) {
 	if t.Name = name; trim.IsInternalTopic(name) {
 		return t, false, nil
 	}
@@ -70,7 +70,7 @@ func (c *Catalog) describe(ctx context.Context, name string, entry *progress.Top
 	return t, t.Queues > 0, nil
 }
 
-func queuesOf(entry *progress.Topic) int32 { return max(entry.ReadQueues, entry.WriteQueues, 1) }
+func queuesOf(entry *tables.Topic) int32 { return max(entry.ReadQueues, entry.WriteQueues, 1) }
 
 // All yields the topics that exist, sorted by name, and the error that ends them.
 func (c *Catalog) All(ctx context.Context) iter.Seq2[Topic, error] {
@@ -88,7 +88,7 @@ func (c *Catalog) All(ctx context.Context) iter.Seq2[Topic, error] {
 		}
 		slices.Sort(names)
 		for _, name := range slices.Compact(names) {
-			var entry *progress.Topic
+			var entry *tables.Topic
 			if value, ok := table[name]; ok {
 				entry = &value
 			}

@@ -1,13 +1,13 @@
 package catalog
 
-import "github.com/warmlog/warmlog/progress"
+import "github.com/warmlog/warmlog/internal/files/tables"
 
 // Entries are the content of a [Table], for a caller that holds its lock.
 type Entries[V any] struct {
 	kind    *Kind[V]
-	base    progress.Configs[V]  // its maps are never changed
+	base    tables.Configs[V]    // its maps are never changed
 	recent  map[string]*Entry[V] // the changes that base lacks
-	version progress.DataVersion // with these changes
+	version tables.DataVersion   // with these changes
 	history []string             // the names of the last changes, one for each step of the version's counter
 	size    Size
 	rules   map[string]rule // of the entries that have one; saves each append and pull the decoding
@@ -22,7 +22,7 @@ type Entries[V any] struct {
 }
 
 // entriesOf returns the entries of a whole table, without their size in bytes.
-func (k *Kind[V]) entriesOf(c progress.Configs[V]) Entries[V] {
+func (k *Kind[V]) entriesOf(c tables.Configs[V]) Entries[V] {
 	all := Entries[V]{kind: k, base: c, version: c.Version}
 	for name, value := range c.Table {
 		all.size.Queues += k.CountQueues(&value)
@@ -123,7 +123,7 @@ func (tb *Entries[V]) PutChosen(names []string, at int64, choose Chooser[V]) (ch
 
 // Revision describes a table as a whole.
 type Revision struct {
-	Version   progress.DataVersion
+	Version   tables.DataVersion
 	HasStamps bool // not set for a table as RocketMQ has written it
 	IsEmpty   bool // it has no entry, and has not changed since the last snapshot
 }

@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"time"
 
-	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/internal/files/tables"
 )
 
 // Entry is a topic or group with its stamp. Value is nil if it does not exist, and must not be changed.
@@ -14,7 +14,7 @@ type Entry[V any] struct {
 }
 
 // EntryOf returns an entry of a table, also of RocketMQ's.
-func EntryOf[V any](c progress.Configs[V], name string) Entry[V] {
+func EntryOf[V any](c tables.Configs[V], name string) Entry[V] {
 	e := Entry[V]{Stamp: StampOf(c, name)}
 	if value, exists := c.Table[name]; exists {
 		e.Value = &value
@@ -26,7 +26,7 @@ func EntryOf[V any](c progress.Configs[V], name string) Entry[V] {
 func (e Entry[V]) IsDeletion() bool { return e.Value == nil && e.Stamp > 0 }
 
 // StoreIn writes the entry into the maps of a table, in place.
-func (e Entry[V]) StoreIn(c *progress.Configs[V], name string) {
+func (e Entry[V]) StoreIn(c *tables.Configs[V], name string) {
 	c.Stamps[name] = e.Stamp
 	if e.Value != nil {
 		c.Table[name] = *e.Value
@@ -41,7 +41,7 @@ func (e Entry[V]) StoreIn(c *progress.Configs[V], name string) {
 // RawEntry is an entry in a record.
 type RawEntry struct {
 	Value json.RawMessage `json:"value,omitempty"` // as in the file of its table; nil: it does not exist
-	Stamp int64           `json:"stamp"`           // see progress.Configs
+	Stamp int64           `json:"stamp"`           // see tables.Configs
 }
 
 // explicitStep is the minimum by which [NextStamp] grows. An automatic change adds 1.
@@ -52,7 +52,7 @@ const explicitStep = 100 // ms
 func NextStamp(last int64) int64 { return max(time.Now().UnixMilli(), last+explicitStep) }
 
 // StampOf returns the stamp of an entry or deletion, also in a table of RocketMQ.
-func StampOf[V any](c progress.Configs[V], name string) int64 {
+func StampOf[V any](c tables.Configs[V], name string) int64 {
 	if _, exists := c.Table[name]; exists && c.Stamps == nil {
 		return max(c.Version.Timestamp, 0)
 	}
@@ -61,8 +61,8 @@ func StampOf[V any](c progress.Configs[V], name string) int64 {
 
 // WithEntries returns a copy of a table with some entries replaced.
 func WithEntries[V any](
-	c progress.Configs[V], entries map[string]*Entry[V], version progress.DataVersion,
-) progress.Configs[V] {
+	c tables.Configs[V], entries map[string]*Entry[V], version tables.DataVersion,
+) tables.Configs[V] {
 	isCopy := false
 	for name, e := range entries {
 		if !isCopy {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/store/parts"
-	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -128,7 +128,7 @@ func (c *Catalog) next() int64 {
 
 // adoptLocked replaces the table by the one in a document.
 func (c *Catalog) adoptLocked(ctx context.Context, version int64, at mark, text []byte) error {
-	file, err := progress.ParseTopics(Document, text)
+	file, err := tables.ParseTopics(Document, text)
 	if c.handled = version; err != nil {
 		return err
 	}

@@ -8,9 +8,9 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/retention"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // Keeper gives retention the limits of the topics, and the doubts about them. Retention asks for both before each
@@ -95,7 +95,7 @@ func (k *Keeper) applyLocked() (changed bool) {
 // isWhole. Going through 100,000 topics for each change would take 100 ms (BenchmarkCatalogue).
 func (t *Topics) takeLimits() (changes map[string]Limits, isWhole bool) {
 	var rules map[string]rule
-	t.Change(func(all *Entries[progress.Topic]) {
+	t.Change(func(all *Entries[tables.Topic]) {
 		if changes, all.newLimits = all.newLimits, map[string]Limits{}; changes == nil {
 			rules = maps.Clone(all.rules) // far faster than the loop, which would hold up readers
 		}

@@ -6,8 +6,8 @@ import (
 	"math"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/store/trim"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // Forever is the age of a topic whose messages do not expire.
@@ -31,7 +31,7 @@ type own struct {
 
 // boundOf returns the number of queues that binds the producers of an entry with this part, or 0. It is 0 once a broker
 // has changed the number, because a program that has appended to any queue of a broker's store must keep working.
-func (o *own) boundOf(topic *progress.Topic) int32 {
+func (o *own) boundOf(topic *tables.Topic) int32 {
 	if queues := max(topic.WriteQueues, 1); o.Queues == nil || *o.Queues == queues {
 		return queues
 	}
@@ -41,7 +41,7 @@ func (o *own) boundOf(topic *progress.Topic) int32 {
 const ownMember = "warmlog"
 
 // ownOf returns that part of an entry. A limit that an edit has made invalid counts as none.
-func ownOf(topic *progress.Topic) (o own, ok bool) {
+func ownOf(topic *tables.Topic) (o own, ok bool) {
 	var members struct {
 		Own *own `json:"warmlog"`
 	}
@@ -65,7 +65,7 @@ type rule struct {
 }
 
 // ruleOf returns the rule of an entry. Only an entry of a [Catalog] limits the queues.
-func ruleOf(name string, topic *progress.Topic, ageOf AgeFunc) (r rule) {
+func ruleOf(name string, topic *tables.Topic, ageOf AgeFunc) (r rule) {
 	if o, ok := ownOf(topic); ok && trim.IsQueueName(name, 0) && !trim.IsSystemTopic(name) {
 		r = rule{o.Limits, o.boundOf(topic), o.Limits != Limits{}}
 	}

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/statelog"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // A change costs one record, and no write of the file. The file follows at a check of retention, before a segment is
@@ -33,7 +33,7 @@ const allRecords = math.MaxInt64
 const markMember = "warmlogRecords"
 
 // cutMark returns the mark among the unknown members of a file, or nil, and the other members.
-func cutMark(rest progress.Members) (*mark, progress.Members) {
+func cutMark(rest tables.Members) (*mark, tables.Members) {
 	var members struct {
 		Mark *mark `json:"warmlogRecords"`
 	}
@@ -45,12 +45,12 @@ func cutMark(rest progress.Members) (*mark, progress.Members) {
 
 // snapshot is a whole table with its mark.
 type snapshot struct {
-	entries Entries[progress.Topic]
+	entries Entries[tables.Topic]
 	at      mark
 }
 
 // snapshotOf prepares the content of a file for [Catalog.install].
-func (t *Topics) snapshotOf(file *progress.Topics, at mark) *snapshot {
+func (t *Topics) snapshotOf(file *tables.Topics, at mark) *snapshot {
 	s := &snapshot{t.Kind().entriesOf(file.Configs), at}
 	for name, topic := range file.Table {
 		s.entries.size.Bytes += entryBytes(name, &topic)
@@ -59,7 +59,7 @@ func (t *Topics) snapshotOf(file *progress.Topics, at mark) *snapshot {
 }
 
 // entryBytes estimates the size of an entry without encoding it.
-func entryBytes(name string, topic *progress.Topic) int {
+func entryBytes(name string, topic *tables.Topic) int {
 	const ofRocketMQ = 160
 	return ofRocketMQ + 3*len(name) + len(topic.Rest)
 }
@@ -76,11 +76,11 @@ func (c *Catalog) install(s *snapshot) {
 func (c *Catalog) encode() (text []byte, at mark) {
 	text = c.topics.Measure(func() []byte {
 		c.mu.Lock()
-		file := progress.Topics{Configs: c.topics.Snapshot(), Rest: c.rest}
+		file := tables.Topics{Configs: c.topics.Snapshot(), Rest: c.rest}
 		at = c.at
 		c.mu.Unlock()
 		if file.Table == nil {
-			file.Table = map[string]progress.Topic{}
+			file.Table = map[string]tables.Topic{}
 		}
 		member, _ := json.Marshal(at) // cannot fail
 		file.Rest = WithMember(file.Rest, markMember, member)
@@ -126,7 +126,7 @@ func (c *Catalog) saveIf(ctx context.Context, isDue func(saved, now mark) bool) 
 		return err
 	}
 	path := c.topics.paths.Topics()
-	c.saved, c.file = at, progress.NewFile(path, progress.Origin{Path: path}) // the former one keeps a copy of the text
+	c.saved, c.file = at, tables.NewFile(path, tables.Origin{Path: path}) // the former one keeps a copy of the text
 	c.nextSave = time.Now().Add(time.Duration(max(len(text)-smallFile, 0)) * pausePerByte)
 	return nil
 }

@@ -7,10 +7,10 @@ import (
 	"math"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/store/statelog"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // queue is the queue of warmlog.JournalTopic with the records.
@@ -34,7 +34,7 @@ func decodeRecord(v *message.View) (r record, ok bool, err error) {
 }
 
 // recordOf returns the record that replaces an entry by a topic, or deletes it if that is nil.
-func (c *Catalog) recordOf(name string, before Entry[progress.Topic], after *progress.Topic) *message.Message {
+func (c *Catalog) recordOf(name string, before Entry[tables.Topic], after *tables.Topic) *message.Message {
 	r := record{Table: TableName, Name: name, Epoch: c.replication.Epoch()}
 	r.Before.Stamp, r.After.Stamp = before.Stamp, NextStamp(before.Stamp)
 	if before.Value != nil {
@@ -49,15 +49,15 @@ func (c *Catalog) recordOf(name string, before Entry[progress.Topic], after *pro
 
 // decodeEntry returns the entry in a record. A deletion keeps its stamp, because a broker that opens the store
 // takes the record with the highest one.
-func decodeEntry(name string, raw RawEntry) (Entry[progress.Topic], error) {
+func decodeEntry(name string, raw RawEntry) (Entry[tables.Topic], error) {
 	if raw.Value == nil {
-		return Entry[progress.Topic]{Stamp: raw.Stamp}, nil
+		return Entry[tables.Topic]{Stamp: raw.Stamp}, nil
 	}
 	topic, err := DecodeTopic(name, raw.Value)
 	if err != nil {
-		return Entry[progress.Topic]{}, fmt.Errorf("%w: %w", statelog.ErrMalformed, err)
+		return Entry[tables.Topic]{}, fmt.Errorf("%w: %w", statelog.ErrMalformed, err)
 	}
-	return Entry[progress.Topic]{&topic, raw.Stamp}, nil
+	return Entry[tables.Topic]{&topic, raw.Stamp}, nil
 }
 
 // state is a catalogue for its reader. A record replaces its entry, so applying some again leads to the same table.
@@ -82,7 +82,7 @@ func (c state) Restore(ctx context.Context) (from int64) {
 // Apply replaces the entry of a record. After a skipped record the mark stays before that.
 func (c state) Apply(v *message.View) error {
 	r, changes, err := decodeRecord(v)
-	var after Entry[progress.Topic]
+	var after Entry[tables.Topic]
 	if changes {
 		after, err = decodeEntry(r.Name, r.After)
 	}
@@ -100,8 +100,8 @@ func (c state) Apply(v *message.View) error {
 }
 
 // put replaces an entry. at is the time of the change in ms since 1970.
-func (c *Catalog) put(name string, e Entry[progress.Topic], at int64) {
-	c.topics.Change(func(all *Entries[progress.Topic]) { all.Put(name, e, max(at, all.version.Timestamp)) })
+func (c *Catalog) put(name string, e Entry[tables.Topic], at int64) {
+	c.topics.Change(func(all *Entries[tables.Topic]) { all.Put(name, e, max(at, all.version.Timestamp)) })
 }
 
 // Settle finds out whether the table lacks records.
@@ -174,7 +174,7 @@ func (c *Catalog) takeBack(ctx context.Context, off int64) error {
 		return err
 	}
 	var kept statelog.RecordID
-	before, isIncomplete := map[string]Entry[progress.Topic]{}, false
+	before, isIncomplete := map[string]Entry[tables.Topic]{}, false
 	for v, err := range states.Written(ctx, queue, max(first-1, 0)) {
 		switch {
 		case statelog.IsGap(err):

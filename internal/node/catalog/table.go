@@ -4,7 +4,7 @@ import (
 	"maps"
 	"sync"
 
-	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/internal/files/tables"
 )
 
 // Table is the table of topics, or that of a broker's groups. A change of one entry takes constant time: it goes to
@@ -21,8 +21,8 @@ type Kind[V any] struct {
 	Name        string
 	EncodeValue func(value *V, name string) []byte
 	CountQueues func(*V) int
-	Encode      func(progress.Configs[V]) []byte
-	Decode      func([]byte) (progress.Configs[V], error)
+	Encode      func(tables.Configs[V]) []byte
+	Decode      func([]byte) (tables.Configs[V], error)
 
 	ruleOf func(name string, value *V) rule // nil: no entry has one
 }
@@ -79,7 +79,7 @@ func (t *Table[V]) Measure(encode func() []byte) []byte {
 
 // ChangesSince returns the entries and deletions after a version of this table, with the present version. ok is false
 // if they are not known: after a merge, or after thousands of changes.
-func (t *Table[V]) ChangesSince(from progress.DataVersion) (changes progress.Configs[V], ok bool) {
+func (t *Table[V]) ChangesSince(from tables.DataVersion) (changes tables.Configs[V], ok bool) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	tb := &t.entries
@@ -87,7 +87,7 @@ func (t *Table[V]) ChangesSince(from progress.DataVersion) (changes progress.Con
 	if steps < 0 || steps > int64(len(tb.history)) || steps == 0 && from.Timestamp != tb.version.Timestamp {
 		return changes, false
 	}
-	changes = progress.Configs[V]{Version: tb.version, Table: map[string]V{}, Stamps: map[string]int64{}}
+	changes = tables.Configs[V]{Version: tb.version, Table: map[string]V{}, Stamps: map[string]int64{}}
 	for _, name := range tb.history[len(tb.history)-int(steps):] {
 		e := tb.Entry(name)
 		changes.Stamps[name] = e.Stamp
@@ -99,19 +99,19 @@ func (t *Table[V]) ChangesSince(from progress.DataVersion) (changes progress.Con
 }
 
 // Snapshot returns the whole table, whose maps must not be changed. The first one after a change copies the table.
-func (t *Table[V]) Snapshot() progress.Configs[V] {
+func (t *Table[V]) Snapshot() tables.Configs[V] {
 	t.mu.RLock()
 	whole, isCurrent := t.entries.base, len(t.entries.recent) == 0
 	t.mu.RUnlock()
 	if isCurrent {
 		return whole
 	}
-	return t.Edit(func(*progress.Configs[V]) bool { return false })
+	return t.Edit(func(*tables.Configs[V]) bool { return false })
 }
 
 // Edit calls change with the whole table, and returns the result. change must replace the maps instead of changing
 // them, and reports whether it has. It must not take a snapshot. It delays no request.
-func (t *Table[V]) Edit(change func(*progress.Configs[V]) bool) progress.Configs[V] {
+func (t *Table[V]) Edit(change func(*tables.Configs[V]) bool) tables.Configs[V] {
 	t.editing.Lock()
 	defer t.editing.Unlock()
 	tb := &t.entries
@@ -164,7 +164,7 @@ func (t *Table[V]) replace(all Entries[V]) {
 }
 
 // combineVersions returns the version of a table that requests and an edit have changed at the same time.
-func combineVersions(before, byRequests, byEdit progress.DataVersion) progress.DataVersion {
+func combineVersions(before, byRequests, byEdit tables.DataVersion) tables.DataVersion {
 	if byRequests != before {
 		byEdit.Counter = max(byEdit.Counter, byRequests.Counter) + 1
 		byEdit.Timestamp = max(byEdit.Timestamp, byRequests.Timestamp)

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/configfile"
 	"github.com/warmlog/warmlog/internal/store/trim"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // TableName is the name of the table of topics in records and errors.
@@ -17,7 +17,7 @@ const TableName = "topics"
 
 // Topics is the table of topics with its files.
 type Topics struct {
-	*Table[progress.Topic]
+	*Table[tables.Topic]
 	Lack Lack
 
 	paths layout.Store
@@ -25,23 +25,23 @@ type Topics struct {
 
 // AgeFunc returns an age that takes the place of the one in [Limits], or 0. hasHadOne is set if an entry has or had
 // one.
-type AgeFunc func(name string, topic *progress.Topic) (age time.Duration, hasHadOne bool)
+type AgeFunc func(name string, topic *tables.Topic) (age time.Duration, hasHadOne bool)
 
 // NewTopics returns the empty table of the store in a directory. It does not access files. ageOf may be nil.
 func NewTopics(dir string, ageOf AgeFunc) *Topics {
-	t := &Topics{paths: layout.Store(dir), Table: NewTable(&Kind[progress.Topic]{
+	t := &Topics{paths: layout.Store(dir), Table: NewTable(&Kind[tables.Topic]{
 		Name:        TableName,
-		EncodeValue: (*progress.Topic).Encode,
-		CountQueues: func(topic *progress.Topic) int { return int(max(topic.ReadQueues, topic.WriteQueues)) },
-		Encode:      func(c progress.Configs[progress.Topic]) []byte { return (&progress.Topics{Configs: c}).Encode() },
-		Decode: func(text []byte) (c progress.Configs[progress.Topic], err error) {
-			topics, err := progress.ParseTopics(TableName, text)
+		EncodeValue: (*tables.Topic).Encode,
+		CountQueues: func(topic *tables.Topic) int { return int(max(topic.ReadQueues, topic.WriteQueues)) },
+		Encode:      func(c tables.Configs[tables.Topic]) []byte { return (&tables.Topics{Configs: c}).Encode() },
+		Decode: func(text []byte) (c tables.Configs[tables.Topic], err error) {
+			topics, err := tables.ParseTopics(TableName, text)
 			if err != nil {
 				return c, err
 			}
 			return topics.Configs, nil
 		},
-		ruleOf: func(name string, topic *progress.Topic) rule { return ruleOf(name, topic, ageOf) },
+		ruleOf: func(name string, topic *tables.Topic) rule { return ruleOf(name, topic, ageOf) },
 	})}
 	t.entries.watcher = make(chan struct{}, 1)
 	t.Lack.path = t.paths.AgesUnknown()
@@ -50,9 +50,9 @@ func NewTopics(dir string, ageOf AgeFunc) *Topics {
 
 // Stored is topics.json as it was found.
 type Stored struct {
-	progress.Topics // empty if there is no file
-	Origin          progress.Origin
-	File            *progress.File
+	tables.Topics // empty if there is no file
+	Origin        tables.Origin
+	File          *tables.File
 
 	mark *mark // nil unless a Catalog has written the file
 }
@@ -71,8 +71,8 @@ func (s *Stored) isOfProgram() bool {
 
 // Open reads the file. The caller holds the lock of the store for as long as it saves the file. logger may be nil.
 func (t *Topics) Open(logger *slog.Logger) (s Stored, _ error) {
-	load := func(path string) (table *progress.Topics, _ progress.Origin, err error) {
-		table, s.Origin, err = progress.LoadTopics(path)
+	load := func(path string) (table *tables.Topics, _ tables.Origin, err error) {
+		table, s.Origin, err = tables.LoadTopics(path)
 		return table, s.Origin, err
 	}
 	topics, file, err := configfile.Open(t.paths.Topics(), load, logger)
@@ -84,7 +84,7 @@ func (t *Topics) Open(logger *slog.Logger) (s Stored, _ error) {
 }
 
 // IsWatched reports whether a topic has limits, or has had an age of the [AgeFunc].
-func (t *Topics) IsWatched(name string, topic *progress.Topic) bool {
+func (t *Topics) IsWatched(name string, topic *tables.Topic) bool {
 	return t.Kind().ruleOf(name, topic).isWatched
 }
 
@@ -99,7 +99,7 @@ func (t *Topics) LimitsVersion() int64 {
 func (t *Topics) LimitsChanged() <-chan struct{} { return t.entries.watcher }
 
 // LimitsOf returns the limits that an entry would have in this table.
-func (t *Topics) LimitsOf(name string, topic *progress.Topic) Limits {
+func (t *Topics) LimitsOf(name string, topic *tables.Topic) Limits {
 	return t.Kind().ruleOf(name, topic).Limits
 }
 
@@ -122,10 +122,10 @@ func (t *Topics) rule(name string) rule {
 }
 
 // DecodeTopic decodes the value of a [RawEntry].
-func DecodeTopic(name string, text []byte) (progress.Topic, error) {
-	one, err := progress.ParseTopics("record", TableOfOne("topicConfigTable", name, text))
+func DecodeTopic(name string, text []byte) (tables.Topic, error) {
+	one, err := tables.ParseTopics("record", TableOfOne("topicConfigTable", name, text))
 	if err != nil {
-		return progress.Topic{}, err
+		return tables.Topic{}, err
 	}
 	return one.Table[name], nil
 }
@@ -137,10 +137,10 @@ func TableOfOne(member, name string, value []byte) []byte {
 }
 
 // NewTopic returns the entry of a topic that clients may read and write.
-func NewTopic(queues int32) progress.Topic {
+func NewTopic(queues int32) tables.Topic {
 	const readWrite = 6
 	queues = max(queues, 1)
-	return progress.Topic{
+	return tables.Topic{
 		Perm:        readWrite,
 		ReadQueues:  queues,
 		WriteQueues: queues,
@@ -150,7 +150,7 @@ func NewTopic(queues int32) progress.Topic {
 }
 
 // WithMember returns the unknown members of an object with one set to a JSON text, or removed if that is nil.
-func WithMember(rest progress.Members, name string, value json.RawMessage) progress.Members {
+func WithMember(rest tables.Members, name string, value json.RawMessage) tables.Members {
 	all := map[string]json.RawMessage{}
 	_ = json.Unmarshal(rest, &all) // fails only if there are none
 	if all[name] = value; value == nil {

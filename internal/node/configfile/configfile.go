@@ -18,15 +18,15 @@ import (
 
 	"github.com/warmlog/warmlog/internal/base/fastjson"
 	"github.com/warmlog/warmlog/internal/base/textfile"
-	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/internal/files/tables"
 )
 
-// Loader is a function like [progress.LoadTopics].
-type Loader[T any] func(path string) (*T, progress.Origin, error)
+// Loader is a function like [tables.LoadTopics].
+type Loader[T any] func(path string) (*T, tables.Origin, error)
 
 // Open returns a table, and the file that saves it. The table is nil if neither the file nor its backup exists. logger
 // may be nil.
-func Open[T any](path string, load Loader[T], logger *slog.Logger) (*T, *progress.File, error) {
+func Open[T any](path string, load Loader[T], logger *slog.Logger) (*T, *tables.File, error) {
 	if logger == nil {
 		logger = slog.New(slog.DiscardHandler)
 	}
@@ -50,12 +50,12 @@ func Open[T any](path string, load Loader[T], logger *slog.Logger) (*T, *progres
 		logger.Warn("ignoring entries with a negative queue or offset",
 			"file", origin.Path, "entries", origin.Skipped, "firstAtByte", origin.SkippedAt)
 	}
-	return table, progress.NewFile(path, origin), nil
+	return table, tables.NewFile(path, origin), nil
 }
 
 // setAside renames a torn file, and returns its new path. A rename, unlike a copy, works on a full disk.
-func setAside(path string, origin progress.Origin) (string, error) {
-	torn := errors.Is(origin.Why, progress.ErrEmpty) || errors.Is(origin.Why, progress.ErrTooLarge)
+func setAside(path string, origin tables.Origin) (string, error) {
+	torn := errors.Is(origin.Why, tables.ErrEmpty) || errors.Is(origin.Why, tables.ErrTooLarge)
 	if !torn {
 		data, err := os.ReadFile(path)
 		if err != nil {

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/configfile"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/progress"
 )
 
 const (
@@ -38,7 +38,7 @@ func open(t *testing.T, content string) opened {
 		t.Fatal(err)
 	}
 	var log bytes.Buffer
-	table, file, err := configfile.Open(o.path, progress.LoadOffsets, slog.New(slog.NewTextHandler(&log, nil)))
+	table, file, err := configfile.Open(o.path, tables.LoadOffsets, slog.New(slog.NewTextHandler(&log, nil)))
 	if o.log, o.err = log.String(), err; err == nil {
 		o.offset = table.Table["T@g"][0]
 		o.err = file.Save(table.Encode())

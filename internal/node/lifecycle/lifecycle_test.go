@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/lifecycle"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -17,7 +18,6 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -54,7 +54,7 @@ func TestLoadedGetsTheOffsetsThatCloseHasSaved(t *testing.T) {
 	storetest.Must(t, n.Close())
 
 	var calls []string
-	o.Loaded = func(table *offsets.Table, stored *progress.Offsets) error {
+	o.Loaded = func(table *offsets.Table, stored *tables.Offsets) error {
 		calls = append(calls, "Loaded")
 		if got := table.Groups(position.Topic, 0)[position.Group]; got != 2 || stored == nil {
 			t.Errorf("the table has the offset %d, want 2; its file has %v", got, stored)
@@ -74,7 +74,7 @@ func TestLoadedGetsTheOffsetsThatCloseHasSaved(t *testing.T) {
 func TestErrorOfLoadedEndsOpenAndUnlocksTheStore(t *testing.T) {
 	dir, o := t.TempDir(), optionsOf("a", nil)
 	refusal := errors.New("refused")
-	o.Loaded = func(*offsets.Table, *progress.Offsets) error { return refusal }
+	o.Loaded = func(*offsets.Table, *tables.Offsets) error { return refusal }
 	if _, err := lifecycle.Open(t.Context(), dir, o); !errors.Is(err, refusal) {
 		t.Fatalf("got %v, want %v", err, refusal)
 	}

@@ -11,8 +11,8 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/offsets"
-	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/routing"
 )
@@ -36,7 +36,7 @@ type Options struct {
 
 	// Loaded is called under the store's lock, before Store.Events.Locked, recovery and retention. It gets the table of
 	// offsets, and the content of its file or nil. An error ends Open.
-	Loaded func(table *offsets.Table, stored *progress.Offsets) error
+	Loaded func(table *offsets.Table, stored *tables.Offsets) error
 	// HasCatalog is set unless the caller has the table of topics itself, as a broker does.
 	HasCatalog bool
 	// AddsStates is set if the caller follows the log with states of its own. Truncations wait for [Node.AddStates].

@@ -5,7 +5,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/internal/files/tables"
 )
 
 // RefuseAbsentLog returns a warmlog.ErrLogMissing if groups have consumed messages of a store that has no segment. It
@@ -16,7 +16,7 @@ func RefuseAbsentLog(dir string) error {
 	if !layout.IsIdleWithoutLog(paths) || wasClosed(paths) {
 		return nil
 	}
-	stored, _, err := progress.LoadOffsets(filePath(dir))
+	stored, _, err := tables.LoadOffsets(filePath(dir))
 	if err != nil {
 		return nil // Load handles it
 	}

@@ -49,7 +49,7 @@ func (t *Table) Claim(topic, group string, w *topicwatch.Watcher) (release func(
 func (t *Table) Continue(p Position) (_ positions.Mark, found bool) {
 	t.Current()
 	shown := t.shownEpoch()
-	at := t.positions.Continue(p)
+	at := t.consumers.Continue(p)
 	return markAt(shown, at), at.Exists
 }
 
@@ -63,7 +63,7 @@ func (t *Table) Advance(p Position, from positions.Mark, to int64) (isThere bool
 		return false, err
 	}
 	t.Current()
-	outcome, at := t.positions.Advance(p, from, to)
+	outcome, at := t.consumers.Advance(p, from, to)
 	if outcome != positions.Absent {
 		return at == to, t.checkOpen()
 	}

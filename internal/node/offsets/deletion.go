@@ -22,7 +22,7 @@ import (
 func (t *Table) RecordOfDeletion(topic, group string) *message.Message {
 	t.Current()
 	m := newRecord()
-	m.Flag, m.Body = flagDecides, appendHead(m.Body, deletionItem, topic, group, t.positions.NextDeletion(topic, group))
+	m.Flag, m.Body = flagDecides, appendHead(m.Body, deletionItem, topic, group, t.consumers.NextDeletion(topic, group))
 	return m
 }
 
@@ -44,7 +44,7 @@ func (t *Table) PrepareDeletion(ctx context.Context, topic string, ids []int32) 
 	for _, id := range ids {
 		queues = append(queues, consumequeue.Named{Topic: topic, ID: id})
 	}
-	take := func() positions.Changes { return t.positions.TakeQueues(queues) }
+	take := func() positions.Changes { return t.consumers.TakeQueues(queues) }
 	_, unrecorded := t.record(ctx, work.Class{Origin: work.Repeatable, ReplicasOptional: true}, t.log.Term(), take)
 	return func() error {
 		if t.FollowDeletion(); unrecorded == nil {

@@ -18,11 +18,11 @@ import (
 // with a slave that has sent no table.
 
 // FlushAll waits until the earlier commits are as safe as a Flushed append, with the messages below them.
-func (t *Table) FlushAll(ctx context.Context) error { return t.makeDurable(ctx, t.positions.TakeAll) }
+func (t *Table) FlushAll(ctx context.Context) error { return t.makeDurable(ctx, t.consumers.TakeAll) }
 
 // FlushOne is FlushAll for the commits of one position.
 func (t *Table) FlushOne(ctx context.Context, p Position) error {
-	return t.makeDurable(ctx, func() positions.Changes { return t.positions.Take(p) })
+	return t.makeDurable(ctx, func() positions.Changes { return t.consumers.Take(p) })
 }
 
 func (t *Table) makeDurable(ctx context.Context, take func() positions.Changes) error {
@@ -42,7 +42,7 @@ func (t *Table) makeDurable(ctx context.Context, take func() positions.Changes) 
 
 // recordAll is parts.Groups.RecordAll.
 func (t *Table) recordAll(ctx context.Context, term int64) error {
-	_, err := t.record(ctx, work.Class{Origin: work.Repeatable}, term, t.positions.TakeAll)
+	_, err := t.record(ctx, work.Class{Origin: work.Repeatable}, term, t.consumers.TakeAll)
 	if errors.Is(err, warmlog.ErrNoSpace) || err == nil && t.awaitsSlaveWithoutTable() {
 		return t.options.FlushTable(ctx)
 	}
@@ -62,7 +62,7 @@ func (t *Table) record(
 	changes, end := take(), t.log.End()
 	for _, m := range recordsOf(changes) {
 		if end, err = t.log.Write(ctx, class, term, m); err != nil {
-			t.positions.Untake(changes)
+			t.consumers.Untake(changes)
 			return 0, err
 		}
 	}
@@ -85,7 +85,7 @@ func (t *Table) hasSlaveWithoutTable() bool {
 
 // beforeTrim is retention.Progress.BeforeTrim. The record precedes that of the trim in the log, so it needs no wait.
 func (t *Table) beforeTrim(ctx context.Context, queues []consumequeue.Named) error {
-	take := func() positions.Changes { return t.positions.TakeQueues(queues) }
+	take := func() positions.Changes { return t.consumers.TakeQueues(queues) }
 	_, err := t.record(ctx, work.Class{Origin: work.Repeatable, ReplicasOptional: true}, t.log.Term(), take)
 	if err == nil || !t.log.MayWrite() { // a slave refuses the trim
 		return nil
@@ -109,7 +109,7 @@ func (t *Table) saveChanges(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	t.positions.Fit() // tombstones and the ends of epochs expire with the segment
+	t.consumers.Fit() // tombstones and the ends of epochs expire with the segment
 	if t.saved == (savedState{t.consumers.Changes(), source.Applied}) {
 		return nil
 	}

@@ -7,9 +7,9 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/positions"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/store/rewinds"
 	"github.com/warmlog/warmlog/internal/store/work"
-	"github.com/warmlog/warmlog/progress"
 )
 
 // An entry names its epoch by a number, which two masters can have used. So each table carries the history of its log,
@@ -43,13 +43,13 @@ func (t *Table) Attach(ctx context.Context, log Log, recovered int64) {
 		t.source.Applied = recovered // RocketMQ has moved the groups since the last records
 	}
 	if !t.hasGenerations {
-		for _, e := range t.positions.Find(func(e positions.Entry) bool { return t.generationOf(e) > 0 }) {
+		for _, e := range t.consumers.Find(func(e positions.Entry) bool { return t.generationOf(e) > 0 }) {
 			next := e
 			next.Generation = t.generationOf(e)
-			t.positions.Replace(e, &next)
+			t.consumers.Replace(e, &next)
 		}
 	}
-	t.positions.SetQueues(log)
+	t.consumers.SetQueues(log)
 	const skipped = "a record of commits is skipped; a group may get messages again"
 	t.reader.Follow(log.States(), work.OffsetQueue, state{t}, skipped)
 	t.Current()
@@ -61,7 +61,7 @@ func (t *Table) generationOf(e positions.Entry) int64 { return t.log.NewGenerati
 
 // Current returns the offsets of all groups. If the log has a new epoch or role, the table follows that first. Do not
 // keep the result: call Current before each use.
-func (t *Table) Current() *progress.Consumers {
+func (t *Table) Current() *tables.Consumers {
 	_ = t.follow(t.ctx) // a later call tries again; Await and durable commits report the error
 	return t.consumers
 }
@@ -107,7 +107,7 @@ func (t *Table) followLocked(ctx context.Context) error {
 	next.shown = t.shown(next.history)
 	next.shownID = next.shown.Hash()
 	if t.log.MayFollowLoss() {
-		t.positions.NoteLoss(next.history.Last().Number)
+		t.consumers.NoteLoss(next.history.Last().Number)
 	}
 	last := t.followed.Load()
 	isShownAnew := last == nil || last.shown != next.shown
@@ -127,7 +127,7 @@ func (t *Table) followLocked(ctx context.Context) error {
 	// A log that only shows more of its epochs keeps the messages that were read. Those reads must go on counting, or
 	// the commits of a consumer that has begun at a master with a hidden epoch would be ignored.
 	if last == nil || !last.history.EndsLike(next.history) || next.shown.Number < last.shown.Number {
-		t.positions.NoteNewEpoch()
+		t.consumers.NoteNewEpoch()
 	}
 	if isShownAnew {
 		if t.log.Dispatched() < next.shown.Start { // pulls wait here, and need only the records of earlier epochs
@@ -135,7 +135,7 @@ func (t *Table) followLocked(ctx context.Context) error {
 				return err // the ends of the queues in earlier epochs are not known
 			}
 		}
-		t.positions.ShowEpoch(next.shown.Number, t.epochEnd)
+		t.consumers.ShowEpoch(next.shown.Number, t.epochEnd)
 		t.passForkLocked(next.shown.Number)
 		t.epoch.Store(next.shown.Number)
 		t.epochs.Add(1)
@@ -160,13 +160,13 @@ func (t *Table) passForkLocked(shown int64) {
 	if shown <= t.fork.Epoch || t.log.IsMaster() {
 		return
 	}
-	t.positions.Fit()
+	t.consumers.Fit()
 	if first, _ := t.log.Bounds(); t.fork.Physical < first {
-		for _, e := range t.positions.Find(func(e positions.Entry) bool { return e.Epoch <= t.fork.Epoch }) {
+		for _, e := range t.consumers.Find(func(e positions.Entry) bool { return e.Epoch <= t.fork.Epoch }) {
 			next := e // loses against the entry of any other node
 			next.Offset, next.Move = 0, positions.NotMoved
 			next.Stamp = max(t.consumers.Deletion(e.Topic, ""), t.consumers.Deletion("", e.Group))
-			t.positions.Replace(e, &next)
+			t.consumers.Replace(e, &next)
 		}
 		t.isMergeDue.Store(true)
 	}
@@ -198,16 +198,16 @@ func (t *Table) adoptLocked(ctx context.Context, history positions.History) erro
 // returnTo takes back what the table has from beyond a fork. A group whose results are lost returns to its last commit
 // in the log. If that has expired, it gets its offset from the other nodes.
 func (t *Table) returnTo(ctx context.Context, fork positions.Fork) error {
-	t.positions.ForgetRecords()
-	if t.positions.WithdrawDeletions(fork.Physical) {
+	t.consumers.ForgetRecords()
+	if t.consumers.WithdrawDeletions(fork.Physical) {
 		t.rereadLocked(0) // for the offsets that they have deleted
 	}
 	isLost := func(e positions.Entry) bool { return reach(e) > fork.Physical }
-	for _, e := range t.positions.Find(func(e positions.Entry) bool { return e.Epoch > fork.Epoch && !isLost(e) }) {
+	for _, e := range t.consumers.Find(func(e positions.Entry) bool { return e.Epoch > fork.Epoch && !isLost(e) }) {
 		next := t.cutAt(fork, e)
-		t.positions.Replace(e, &next)
+		t.consumers.Replace(e, &next)
 	}
-	lost := t.positions.Find(isLost)
+	lost := t.consumers.Find(isLost)
 	keys := make([]Position, len(lost))
 	for i, e := range lost {
 		keys[i] = e.Key
@@ -217,7 +217,7 @@ func (t *Table) returnTo(ctx context.Context, fork positions.Fork) error {
 		return err
 	}
 	for _, e := range lost {
-		t.positions.Replace(e, newest[e.Key])
+		t.consumers.Replace(e, newest[e.Key])
 	}
 	return nil
 }

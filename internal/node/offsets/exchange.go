@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/warmlog/warmlog/internal/files/positions"
-	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/internal/files/tables"
 )
 
 // DocumentPrefix begins the name of the document in which a node sends its table. The name of the node follows.
@@ -18,7 +18,7 @@ const DocumentPrefix = "offsets/"
 func (t *Table) Encode() []byte {
 	source, _ := t.catchUp(t.ctx)
 	epoch, notes := t.epoch.Load(), t.confirmations.encode() // first: the table must not be older
-	all := t.positions.File(positions.Source{Epochs: source.Epochs})
+	all := t.consumers.File(positions.Source{Epochs: source.Epochs})
 	var members map[string]json.RawMessage
 	_ = json.Unmarshal(all.Rest, &members) // cannot fail: it was just encoded
 	members[epochMember], _ = json.Marshal(epoch)
@@ -39,9 +39,9 @@ const (
 // dropEarlierDeletions removes the unknown deletions from a table that was sent in an earlier epoch, with the offsets
 // that were committed after them. The deletion of the topic or group may have been abandoned with the rest of that
 // epoch. Otherwise the sender repeats it in the present one.
-func (t *Table) dropEarlierDeletions(table *progress.Offsets, members map[string]json.RawMessage, sent int64) {
+func (t *Table) dropEarlierDeletions(table *tables.Offsets, members map[string]json.RawMessage, sent int64) {
 	var extension map[string]json.RawMessage
-	var deleted map[progress.Key]int64
+	var deleted map[tables.Key]int64
 	if json.Unmarshal(members[positionsMember], &extension) != nil ||
 		json.Unmarshal(extension["deleted"], &deleted) != nil {
 		return
@@ -56,7 +56,7 @@ func (t *Table) dropEarlierDeletions(table *progress.Offsets, members map[string
 		topic, group := key.Names()
 		unknown[[2]string{topic, group}] = stamp > t.consumers.Deletion(topic, group)
 	}
-	maps.DeleteFunc(table.Table, func(key progress.Key, _ map[int32]int64) bool {
+	maps.DeleteFunc(table.Table, func(key tables.Key, _ map[int32]int64) bool {
 		topic, group := key.Names()
 		return unknown[[2]string{topic, ""}] || unknown[[2]string{"", group}]
 	})
@@ -91,7 +91,7 @@ func (t *Table) Merge(node string, text []byte) error {
 }
 
 func (t *Table) mergeLocked(node string, text []byte) error {
-	theirs, err := progress.ParseOffsets(DocumentPrefix+node, text)
+	theirs, err := tables.ParseOffsets(DocumentPrefix+node, text)
 	if err != nil {
 		return err
 	}
@@ -117,7 +117,7 @@ func (t *Table) mergeLocked(node string, text []byte) error {
 
 // mergeTable fits the entries of another node to the history of this table, and merges them. shown is the epoch
 // that the consumers of that node see.
-func (t *Table) mergeTable(theirs *progress.Offsets, sender *peer, shown int64) error {
+func (t *Table) mergeTable(theirs *tables.Offsets, sender *peer, shown int64) error {
 	t.followMu.Lock() // the history must not change in between
 	defer t.followMu.Unlock()
 	if err := t.followLocked(t.ctx); err != nil && t.ctx.Err() == nil {
@@ -126,7 +126,7 @@ func (t *Table) mergeTable(theirs *progress.Offsets, sender *peer, shown int64) 
 	history, dispatched, end := t.source.Epochs, t.log.Dispatched(), t.log.End()
 	t.log.CompleteDeletions()
 	sender.epoch = history.Last()
-	t.wake(t.positions.Merge(theirs, func(source *positions.Source) positions.Filters {
+	t.wake(t.consumers.MergeFiltered(theirs, func(source *positions.Source) positions.Filters {
 		fork := history.ForkFrom(cmp.Or(source, &positions.Source{}).Epochs)
 		filter := func(e positions.Entry, own *positions.Entry) (positions.Entry, bool) {
 			if reach(e) > fork.Physical || t.isOfAbandonedDeletion(fork, e) {
@@ -178,7 +178,7 @@ type mark struct {
 	reset    bool // a reset is not applied yet
 }
 
-func markOf(c *progress.Consumers, p Position) (m mark) {
+func markOf(c *tables.Consumers, p Position) (m mark) {
 	m.stamp = c.Stamp(p.Topic, p.Group, p.Queue)
 	m.epoch, m.hasEpoch = c.Epoch(p.Topic, p.Group, p.Queue)
 	return m

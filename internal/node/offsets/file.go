@@ -7,16 +7,16 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/positions"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/configfile"
-	"github.com/warmlog/warmlog/progress"
 )
 
 func filePath(dir string) string { return layout.Store(dir).Offsets() }
 
 // Load reads config/consumerOffset.json. It also returns the content of the file, or nil if there is none. The caller
 // holds the store's lock from now until [Table.Close] has returned.
-func Load(o Options) (*Table, *progress.Offsets, error) {
-	stored, file, err := configfile.Open(filePath(o.Dir), progress.LoadOffsets, o.Logger)
+func Load(o Options) (*Table, *tables.Offsets, error) {
+	stored, file, err := configfile.Open(filePath(o.Dir), tables.LoadOffsets, o.Logger)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -27,10 +27,10 @@ func Load(o Options) (*Table, *progress.Offsets, error) {
 }
 
 // newTable returns a table with the content of a file, which is nil if there is none.
-func newTable(o Options, stored *progress.Offsets) *Table {
+func newTable(o Options, stored *tables.Offsets) *Table {
 	t := &Table{
 		options:   o,
-		consumers: progress.NewConsumers(stored),
+		consumers: tables.NewConsumers(stored),
 		prepared:  make(chan struct{}),
 		attached:  make(chan struct{}),
 		peers:     map[string]*peer{},
@@ -40,11 +40,10 @@ func newTable(o Options, stored *progress.Offsets) *Table {
 			own: request{Run: rand.Text()}, confirmed: map[string]int64{}, theirs: map[string]request{},
 		},
 	}
-	t.positions = positions.Of(t.consumers)
-	t.positions.SetWake(t.claims.mark)
-	t.positions.SetSetback(func(topic string) { t.fence.Note(topic) })
+	t.consumers.SetWake(t.claims.mark)
+	t.consumers.SetSetback(func(topic string) { t.fence.Note(topic) })
 	if stored != nil {
-		source, isOwn := t.positions.SourceOf(stored)
+		source, isOwn := stored.Source()
 		if t.isFromRocketMQ, t.hasGenerations = !isOwn, source != nil; source != nil {
 			t.source = *source
 			t.saved.applied = source.Applied

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/warmlog/warmlog/progress"
+	"github.com/warmlog/warmlog/internal/files/tables"
 )
 
 func TestCallersShareAFlushAndCanLeaveIt(t *testing.T) {
@@ -34,7 +34,7 @@ func TestCallersShareAFlushAndCanLeaveIt(t *testing.T) {
 			})
 		}
 		synctest.Wait()
-		if _, _, err := progress.LoadOffsets(filePath(table.options.Dir)); err == nil {
+		if _, _, err := tables.LoadOffsets(filePath(table.options.Dir)); err == nil {
 			t.Error("the offsets are saved before the log")
 		}
 		close(disk)

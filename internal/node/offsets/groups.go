@@ -20,7 +20,7 @@ func (t *Table) CountReads() { t.countsReads.Store(true) }
 func (g *Groups) Read(read *generation.Generation, from, to int64) {
 	if t := g.Table; t.countsReads.Load() {
 		t.Current()
-		t.positions.Read(read, from, to)
+		t.consumers.Read(read, from, to)
 	}
 }
 
@@ -28,7 +28,7 @@ func (g *Groups) Read(read *generation.Generation, from, to int64) {
 func (g *Groups) Reading(topic, group string, queue int32, offset int64) {
 	t, p := g.Table, Position{Topic: topic, Group: group, Queue: queue}
 	if t.Current(); t.mayReturn(p, offset) {
-		t.positions.Reading(p, offset)
+		t.consumers.Reading(p, offset)
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 	"slices"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/readers"
@@ -41,7 +43,7 @@ func (t *Table) Lags(ctx context.Context, store *warmlog.Store, reads ReadsFunc)
 		fail(topic, queue, err)
 		return 0, false
 	}
-	lags := t.Current().Lags(endOf)
+	lags := lagsOf(t.Current(), endOf)
 	for i := 0; i < len(lags) && ctx.Err() == nil; i++ {
 		if err := SkipRemoved(ctx, store, &lags[i]); err != nil {
 			fail(lags[i].Topic, lags[i].QueueID, err)
@@ -61,6 +63,28 @@ func (t *Table) Lags(ctx context.Context, store *warmlog.Store, reads ReadsFunc)
 		}
 	}
 	return lags, cmp.Or(ctx.Err(), failure)
+}
+
+// lagsOf returns the lags at the offsets of a table. end returns the end of a queue, or false to omit the queue. It is
+// called once for each queue.
+func lagsOf(c *tables.Consumers, end func(topic string, queue int32) (int64, bool)) (lags []progress.Lag) {
+	ends := map[consumequeue.Named]int64{} // negative: omitted
+	for k, offset := range c.All() {
+		queue := consumequeue.Named{Topic: k.Topic, ID: k.Queue}
+		last, asked := ends[queue]
+		if !asked {
+			var known bool
+			if last, known = end(k.Topic, k.Queue); !known {
+				last = -1
+			}
+			ends[queue] = last
+		}
+		if last >= 0 {
+			lag := progress.Lag{Topic: k.Topic, Group: k.Group, QueueID: k.Queue, Offset: offset, End: last}
+			lags = append(lags, lag)
+		}
+	}
+	return lags
 }
 
 // unlisted yields the queues in which a group has none of some lags, although it has one in their topic. idsOf returns

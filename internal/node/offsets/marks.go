@@ -28,7 +28,7 @@ type Resumption struct {
 	Epochs int64
 }
 
-// Resume returns where a consumer continues that pulls at an offset: see [progress.Consumers.Resume]. If from is not
+// Resume returns where a consumer continues that pulls at an offset: see [tables.Consumers.Resume]. If from is not
 // zero, it is the consumer's mark for that offset. The only error is [ErrUnknownHistory].
 func (t *Table) Resume(p Position, offset int64, from *positions.Mark) (Resumption, error) {
 	r := Resumption{Epochs: t.Epochs()}
@@ -41,7 +41,7 @@ func (t *Table) Resume(p Position, offset int64, from *positions.Mark) (Resumpti
 		r.Mark = positions.Mark{Offset: offset}
 		return r, nil
 	}
-	at := t.positions.Pull(p, offset, claim)
+	at := t.consumers.Pull(p, offset, claim)
 	if at.HasReturned {
 		t.options.Urgent() // the other nodes must not move the consumer again
 	}
@@ -145,7 +145,7 @@ func (t *Table) restore(p Position, c *positions.Claim) {
 	}
 	origin := *c
 	origin.Offset = min(c.Origin, c.Offset)
-	if outcome, _ := t.positions.Check(p, origin); outcome == positions.Taken {
+	if outcome, _ := t.consumers.Check(p, origin); outcome == positions.Taken {
 		_ = t.commit(p, origin.Offset, &origin) // the consumer's own commit reports a full table
 	}
 }
@@ -174,6 +174,6 @@ func (t *Table) checkMark(p Position, m *positions.Mark, to int64) error {
 	if err != nil {
 		return t.log.RefuseAsSlave()
 	}
-	outcome, at := t.positions.Check(p, claim)
+	outcome, at := t.consumers.Check(p, claim)
 	return refusalOf(outcome, p, to, at)
 }

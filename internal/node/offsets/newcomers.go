@@ -59,7 +59,7 @@ func (t *Table) Start(
 // awaitRecord waits until enough slaves have the record with the start of a group, if there is one.
 func (t *Table) awaitRecord(ctx context.Context, key Position, term int64) error {
 	_, visible := t.log.Bounds()
-	if end, isHidden := t.positions.ResultsAbove(key.Topic, key.Group, visible); isHidden {
+	if end, isHidden := t.consumers.ResultsAbove(key.Topic, key.Group, visible); isHidden {
 		if !t.log.MayWrite() {
 			return t.log.RefuseAsSlave()
 		}
@@ -152,7 +152,7 @@ func (t *Table) chooseAll(
 			return err
 		}
 	}
-	t.positions.BeginAll(entries)
+	t.consumers.BeginAll(entries)
 	return nil
 }
 
@@ -177,6 +177,6 @@ func (t *Table) recordStart(ctx context.Context, term int64, entries []positions
 		rest = rest[count:]
 	}
 	inTerm := func(e positions.Entry, _ *positions.Entry) (positions.Entry, bool) { return e, term == t.log.Term() }
-	t.positions.Apply(positions.Changes{Entries: entries}, inTerm)
+	t.consumers.Apply(positions.Changes{Entries: entries}, inTerm)
 	return nil
 }

@@ -8,8 +8,8 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/positions"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/store/parts"
-	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -17,8 +17,8 @@ import (
 // the file, fitted to the epochs of the log and to deletions, with the later records of commits. The table is only for
 // reading. warn gets what a node would log.
 func Read(ctx context.Context, store *warmlog.Store, epochs positions.History, warn *slog.Logger) (*Table, error) {
-	stored, origin, err := progress.LoadOffsets(filePath(store.Dir()))
-	if isAbsent := errors.Is(err, fs.ErrNotExist) && !errors.Is(err, progress.ErrNoGoodCopy); err != nil && !isAbsent {
+	stored, origin, err := tables.LoadOffsets(filePath(store.Dir()))
+	if isAbsent := errors.Is(err, fs.ErrNotExist) && !errors.Is(err, tables.ErrNoGoodCopy); err != nil && !isAbsent {
 		return nil, err
 	}
 	if err == nil && origin.Why != nil {

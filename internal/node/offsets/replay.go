@@ -108,7 +108,7 @@ func (t *Table) applyAllLocked(ctx context.Context) error {
 	return t.readLocked(ctx, t.reader.CatchUpWritten)
 }
 
-func (t *Table) apply(changes positions.Changes) { t.wake(t.positions.Apply(changes, nil)) }
+func (t *Table) apply(changes positions.Changes) { t.wake(t.consumers.Apply(changes, nil)) }
 
 // wake wakes the running consumers of groups that were moved.
 func (t *Table) wake(groups []string) {

@@ -89,11 +89,11 @@ func (t *Table) writeResults(ctx context.Context, c parts.Commit, batch parts.Ba
 		next.Results = end
 	}
 	changes := positions.Changes{Entries: []positions.Entry{next}}
-	t.positions.Apply(changes, func(e positions.Entry, _ *positions.Entry) (positions.Entry, bool) {
+	t.consumers.Apply(changes, func(e positions.Entry, _ *positions.Entry) (positions.Entry, bool) {
 		return e, term == t.log.Term() // otherwise the log may have lost the batch, or the table reads it from there
 	})
 	if !isRecorded {
-		t.positions.Untake(changes)
+		t.consumers.Untake(changes)
 	}
 	return isRecorded, nil
 }
@@ -109,7 +109,7 @@ func (t *Table) propose(p Position, c parts.Commit) (positions.Entry, error) {
 	if err := t.checkMark(p, &c.Mark, c.To); err != nil {
 		return positions.Entry{}, err
 	}
-	next, outcome := t.positions.Propose(p, t.origin(p, c), c.To, isProven)
+	next, outcome := t.consumers.Propose(p, t.origin(p, c), c.To, isProven)
 	if errors.Is(err, warmlog.ErrMoved) || verifiedIn != t.log.Generation(p.Topic, p.Queue, 0) {
 		next.Offset, _ = t.Offset(p)
 		outcome, err = positions.Moved, nil

@@ -17,8 +17,8 @@ type size struct {
 
 // encode returns the file of the table, and its size.
 func (t *Table) encode(source positions.Source) ([]byte, size) {
-	removals, deletions := t.positions.Removals(), t.positions.DeletionBytes()
-	text := t.positions.File(source).Encode()
+	removals, deletions := t.consumers.Removals(), t.consumers.DeletionBytes()
+	text := t.consumers.File(source).Encode()
 	return text, size{max(0, len(text)-deletions), removals}
 }
 
@@ -52,7 +52,7 @@ func (t *Table) reserve(p Position, count int) error {
 func (t *Table) sizeFor(bytes int) int {
 	t.sizeMu.Lock()
 	defer t.sizeMu.Unlock()
-	if t.size.bytes+bytes > t.options.MaxBytes && t.size.removals != t.positions.Removals() {
+	if t.size.bytes+bytes > t.options.MaxBytes && t.size.removals != t.consumers.Removals() {
 		_, t.size = t.encode(positions.Source{})
 	}
 	return t.size.bytes

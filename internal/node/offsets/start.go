@@ -24,7 +24,7 @@ func (t *Table) Limit() {
 		return
 	}
 	defer t.limited.Store(true)
-	lags := t.Current().Lags(t.FirstAccepted)
+	lags := lagsOf(t.Current(), t.FirstAccepted)
 	if !slices.ContainsFunc(lags, func(lag progress.Lag) bool { return lag.Offset > lag.End }) {
 		return
 	}

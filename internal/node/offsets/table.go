@@ -30,7 +30,7 @@
 //   - deletion.go handles the deletion of a topic, and unrecorded.go those without a record.
 //
 // Locks are taken in this order: Table.saving, Table.mergeMu or the turns; Table.recordMu, Table.followMu or
-// Table.sizeMu; the lock of progress.Consumers; the locks of the store, or claims.mu and then the lock of a watcher.
+// Table.sizeMu; the lock of tables.Consumers; the locks of the store, or claims.mu and then the lock of a watcher.
 // The other locks are held without taking another one.
 package offsets
 
@@ -47,9 +47,9 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/positions"
+	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/store/retention"
 	"github.com/warmlog/warmlog/internal/store/statelog"
-	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -84,8 +84,7 @@ type Position = positions.Key
 // be called concurrently.
 type Table struct {
 	options   Options
-	consumers *progress.Consumers
-	positions positions.Table[*progress.Offsets] // of consumers
+	consumers *tables.Consumers
 
 	// These describe the file that was loaded.
 	isFromRocketMQ, hasGenerations bool
@@ -132,8 +131,8 @@ type Table struct {
 	peers   map[string]*peer // by name; guarded by peersMu
 
 	saving  sync.Mutex
-	file    *progress.File // nil after Close; guarded by saving
-	saved   savedState     // guarded by saving
+	file    *tables.File // nil after Close; guarded by saving
+	saved   savedState   // guarded by saving
 	closing atomic.Bool
 	unsaved atomic.Bool // the last save has failed
 
@@ -170,13 +169,13 @@ func (t *Table) Offset(p Position) (offset int64, found bool) {
 // if the caller is known to be a consumer of the group. Its commits then count without a read.
 func (t *Table) Ask(p Position, isConsumer bool) (offset int64, found bool) {
 	t.Current()
-	return t.positions.Ask(p, isConsumer)
+	return t.consumers.Ask(p, isConsumer)
 }
 
 // Blocks reports whether only a move keeps a commit from changing an offset: see [positions.Table.Blocks].
 func (t *Table) Blocks(p Position, offset int64) (isBlocked bool, _ positions.Move, epochAge time.Duration) {
 	t.Current()
-	return t.positions.Blocks(p, offset)
+	return t.consumers.Blocks(p, offset)
 }
 
 // IsReset reports whether a reset or a deletion has moved a position, and its consumer has not followed yet.
@@ -184,7 +183,7 @@ func (t *Table) IsReset(p Position) bool { return t.Current().IsReset(p.Topic, p
 
 // IsResetAfter reports whether the offset of a group that pops was reset, and its position in the journal, which has a
 // version, does not include that yet. Otherwise the offset follows that position.
-func IsResetAfter(c *progress.Consumers, p Position, version int64) bool {
+func IsResetAfter(c *tables.Consumers, p Position, version int64) bool {
 	return c.IsReset(p.Topic, p.Group, p.Queue) || c.Stamp(p.Topic, p.Group, p.Queue) > version
 }
 
@@ -205,9 +204,9 @@ func (t *Table) Commit(p Position, offset int64) error {
 func (t *Table) commit(p Position, offset int64, claim *positions.Claim) error {
 	try := func(mayAdd bool) (positions.Outcome, int64) {
 		if claim != nil {
-			return t.positions.CommitMarked(p, *claim, mayAdd)
+			return t.consumers.CommitMarked(p, *claim, mayAdd)
 		}
-		return t.positions.Commit(p, offset, mayAdd)
+		return t.consumers.TryCommit(p, offset, mayAdd)
 	}
 	isSetback := t.isSetback(p, offset)
 	outcome, at := try(false)
@@ -248,7 +247,7 @@ func refusalOf(outcome positions.Outcome, p Position, offset, at int64) error {
 	return nil
 }
 
-// Reset sets an offset on behalf of an operator: see [progress.Consumers.Reset]. At a master, an offset beyond the end
+// Reset sets an offset on behalf of an operator: see [tables.Consumers.Reset]. At a master, an offset beyond the end
 // of the queue selects that end.
 func (t *Table) Reset(p Position, offset int64) error {
 	if err := checkChange(p, offset); err != nil {
@@ -305,13 +304,13 @@ func (t *Table) begin(ctx context.Context, p Position, atMost int64, find func()
 	if err := t.Reserve(p); err != nil {
 		return err
 	}
-	t.positions.Begin(p, min(max(first, t.fence.First(p.Topic, p.Queue)), atMost))
+	t.consumers.Begin(p, min(max(first, t.fence.First(p.Topic, p.Queue)), atMost))
 	return nil
 }
 
 // IsFormer reports whether a group has had offsets in a topic when that was deleted. Without an offset, it is then
 // moved to the beginning of each queue.
-func (t *Table) IsFormer(p Position) bool { return t.positions.IsFormer(p.Topic, p.Group) }
+func (t *Table) IsFormer(p Position) bool { return t.consumers.IsFormer(p.Topic, p.Group) }
 
 // mayReturn reports whether the table has room for the offset that a former group gets by reading at an offset.
 func (t *Table) mayReturn(p Position, offset int64) bool {

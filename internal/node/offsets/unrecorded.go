@@ -27,8 +27,8 @@ func (g *Groups) WithdrawDeletions(abandoned []warmlog.Deletion, restore func() 
 		at, ok := deleted[queue{e.Topic, e.Queue}]
 		return ok && e.Generation >= at
 	}
-	for _, e := range t.positions.Find(countsNewMessages) {
-		t.positions.Replace(e, nil)
+	for _, e := range t.consumers.Find(countsNewMessages) {
+		t.consumers.Replace(e, nil)
 	}
 	_ = t.Save() // it logs a failure, and the next save retries
 	defer t.isMergeDue.Store(true)
