@@ -15,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/store/backlogcache"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/pulls"
 	"github.com/warmlog/warmlog/internal/store/trim"
 	"github.com/warmlog/warmlog/internal/store/view"
 )
@@ -204,19 +205,20 @@ func (s *Store) prefetchFirst(ctx context.Context, name remote.Name) (first int6
 	return s.prefetchAt(ctx, remote.Position{Name: name, Offset: remote.Beginning})
 }
 
-// prefetchAt makes a pull in the mode [generation.Prefetch], and returns its MinOffset.
+// prefetchAt makes a pull with [getmessage.Fetch].Prefetch, and returns its MinOffset.
 func (s *Store) prefetchAt(ctx context.Context, p remote.Position) (first int64, ok bool) {
 	req := getmessage.Request{Group: p.Group, Topic: p.Topic, QueueID: p.QueueID, Offset: p.Offset, MaxMessages: 1}
-	generation.SetFetchMode(&req, generation.Prefetch)
 	var b getmessage.Batch
 	defer b.Release()
-	_, err := s.get(ctx, &req, &b)
+	_, err := s.get(ctx, &req, &b, pulls.Options{Fetch: getmessage.Fetch{Prefetch: true}})
 	return b.MinOffset, err == nil && b.Status != getmessage.OffsetFoundNull
 }
 
 // sweep requests the next messages of the other pulls from a slave, after one has waited for a round trip.
 func (s *Store) sweep(reqs []getmessage.Request, missed int) {
-	name := func(r *getmessage.Request) remote.Name { return remote.Name(*readerOf(r)) }
+	name := func(r *getmessage.Request) remote.Name {
+		return remote.Name{Group: r.Group, Topic: r.Topic, QueueID: r.QueueID}
+	}
 	s.fetched.Sweep(name(&reqs[0]), s.inner().Prefetch, func() (next []remote.Position) {
 		for i := 1; i < len(reqs); i++ {
 			r := &reqs[(missed+i)%len(reqs)]
@@ -229,8 +231,8 @@ func (s *Store) sweep(reqs []getmessage.Request, missed int) {
 // supplyHost is the [supply.Store].
 type supplyHost struct{ *Store }
 
-func (h supplyHost) Answer(ctx context.Context, req *getmessage.Request, b *getmessage.Batch) error {
-	_, err := h.answer(ctx, req, b)
+func (h supplyHost) Answer(ctx context.Context, req *getmessage.Request, b *getmessage.Batch, o pulls.Options) error {
+	_, err := h.answer(ctx, req, b, o)
 	return err
 }
 

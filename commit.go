@@ -8,6 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/pulls"
 	"github.com/warmlog/warmlog/internal/store/record"
 	"github.com/warmlog/warmlog/internal/store/trim"
 	"github.com/warmlog/warmlog/internal/store/work"
@@ -211,7 +212,7 @@ func (s *Store) countKeys(ctx context.Context, c *Commit, counts map[string]int)
 	req := getmessage.Request{Group: c.Group, Topic: c.Topic, QueueID: c.QueueID, Offset: c.From, Verify: true}
 	for isWhole = true; req.Offset < c.To; req.Offset = b.NextOffset {
 		req.MaxMessages = int(min(c.To-req.Offset, 1024))
-		if _, err := s.get(ctx, &req, &b); err != nil || b.NextOffset <= req.Offset {
+		if _, err := s.get(ctx, &req, &b, pulls.Options{}); err != nil || b.NextOffset <= req.Offset {
 			return false
 		}
 		isWhole = getmessage.Guard(count) == nil && isWhole && int64(len(b.Records())) == b.NextOffset-req.Offset

@@ -194,7 +194,7 @@ func (c *cursor) jump(to int64) {
 func (c *cursor) emitBatch(req *getmessage.Request, b *getmessage.Batch) {
 	records, corrupt := b.Records(), b.Corrupt
 	for off := req.Offset; off < b.NextOffset; off++ {
-		if c.ended || generation.MarkOf(req).Generation.Ended() {
+		if c.ended || req.Mark.Generation.Ended() {
 			return
 		}
 		var found, fails bool
@@ -226,7 +226,7 @@ func (c *cursor) emitBatch(req *getmessage.Request, b *getmessage.Batch) {
 		if err == nil {
 			item.Position.advance(last, item.Next)
 		}
-		c.store.reportBatch(c.ctx, req, generation.MarkOf(req).Generation, b.MinOffset, req.Offset, item.Next)
+		c.store.reportBatch(c.ctx, req, req.Mark.Generation, b.MinOffset, req.Offset, item.Next)
 		c.emit(item, err)
 	}
 	c.jump(b.NextOffset)
@@ -349,7 +349,7 @@ func (s *Store) resumeQueue(ctx context.Context, req *getmessage.Request, from P
 		}
 	}
 	req.Offset = at.offset
-	*generation.MarkOf(req) = generation.Mark{Generation: read, Group: req.Group, From: at.offset, Next: at.offset}
+	req.Mark = getmessage.Mark{Generation: read, Group: req.Group, From: at.offset, Next: at.offset}
 	return at, nil
 }
 

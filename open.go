@@ -22,6 +22,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/files/topicwatch"
+	"github.com/warmlog/warmlog/internal/files/waiters"
 	"github.com/warmlog/warmlog/internal/store/backlogcache"
 	"github.com/warmlog/warmlog/internal/store/checkpoint"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
@@ -205,7 +206,7 @@ func (s *Store) openLog() error {
 		s.reader.Limits = o.Limits
 	}
 	s.reader.SetRole(o.Role)
-	s.waiters = &topicwatch.Waiters{Waiters: getmessage.NewWaiters(s.findQueue, s.reader.Role)}
+	s.waiters = &topicwatch.Waiters{Waiters: waiters.New(s.findQueue, s.reader.Role)}
 	return nil
 }
 

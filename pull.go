@@ -13,8 +13,8 @@ import (
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/remote"
-	"github.com/warmlog/warmlog/internal/files/turns"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/pulls"
 	"github.com/warmlog/warmlog/internal/store/view"
 	"github.com/warmlog/warmlog/message"
 )
@@ -36,12 +36,21 @@ func (s *Store) Get(ctx context.Context, req *getmessage.Request, b *getmessage.
 	if req == nil || b == nil {
 		return errors.New("get: the request or the batch is nil")
 	}
-	read, err := s.answer(ctx, req, b)
+	return s.getWith(ctx, req, b, pulls.Options{})
+}
+
+// GetWith implements [parts.Reads].
+func (s inner) GetWith(ctx context.Context, req getmessage.Request, b *getmessage.Batch, o pulls.Options) error {
+	return s.getWith(ctx, &req, b, o)
+}
+
+// getWith answers a pull, and compares it with the last one of its batch.
+func (s *Store) getWith(ctx context.Context, req *getmessage.Request, b *getmessage.Batch, o pulls.Options) error {
+	read, err := s.answer(ctx, req, b, o)
 	if err != nil {
 		return err
 	}
-	marks := generation.MarksOf(b)
-	if to := marks.Rewind(readerOf(req), req.Offset); to < req.Offset && to < b.NextOffset {
+	if to := pulls.Continuation(req, b); to < req.Offset && to < b.NextOffset {
 		if err := s.moveBack(ctx, *req, b, to); err != nil {
 			return s.explained(err)
 		}
@@ -52,14 +61,14 @@ func (s *Store) Get(ctx context.Context, req *getmessage.Request, b *getmessage.
 	if req.Group == "" {
 		s.reportBatch(ctx, req, read, b.MinOffset, req.Offset, b.NextOffset)
 	}
-	marks.Remember(&generation.Mark{Generation: read, Group: req.Group, From: b.NextOffset, Next: b.NextOffset})
+	pulls.Remember(b, &getmessage.Mark{Generation: read, Group: req.Group, From: b.NextOffset, Next: b.NextOffset})
 	return nil
 }
 
 // moveBack replaces an answer by one without records, which sends the reader to a lower offset.
 func (s *Store) moveBack(ctx context.Context, req getmessage.Request, b *getmessage.Batch, to int64) error {
 	req.Offset = math.MaxInt64
-	_, err := s.get(ctx, &req, b)
+	_, err := s.get(ctx, &req, b, pulls.Options{})
 	b.Status, b.Hint, b.NextOffset = getmessage.OffsetOverflowBadly, getmessage.NoHint, to
 	return err
 }
@@ -67,31 +76,31 @@ func (s *Store) moveBack(ctx context.Context, req getmessage.Request, b *getmess
 // answer answers a pull whose offset belongs to the present generation of the queue. It returns the generation of the
 // answer, or nil if the queue is unknown.
 func (s *Store) answer(
-	ctx context.Context, req *getmessage.Request, b *getmessage.Batch,
+	ctx context.Context, req *getmessage.Request, b *getmessage.Batch, o pulls.Options,
 ) (*generation.Generation, error) {
 	if s.closed.Load() {
 		return nil, ErrClosed
 	}
-	isUsersRead := s.groups != nil && req.Group != "" && !generation.IsOwnRead(req)
+	isUsersRead := s.groups != nil && req.Group != "" && !o.IsOwn
 	if isUsersRead {
 		s.groups.Reading(req.Topic, req.Group, req.QueueID, req.Offset)
 	}
-	read, err := s.get(ctx, req, b)
+	read, err := s.get(ctx, req, b, o)
 	if err != nil {
 		return nil, s.explained(err)
 	}
 	switch b.Status {
 	case getmessage.OffsetOverflowOne, getmessage.OffsetOverflowBadly, getmessage.NoMessageInQueue:
-		if read, err = s.retryAtEnd(ctx, req, b, read); err != nil {
+		if read, err = s.retryAtEnd(ctx, req, b, o, read); err != nil {
 			return nil, s.explained(err)
 		}
 	default:
-		if b.NextOffset >= b.MaxOffset && !generation.IsWatched(req) {
+		if b.NextOffset >= b.MaxOffset && !o.IsWatched {
 			s.updateEnd(ctx, req, b, read)
 		}
 	}
-	for o := s.observers.Load(); o != nil; o = o.next {
-		o.Pulled(b)
+	for observer := s.observers.Load(); observer != nil; observer = observer.next {
+		observer.Pulled(b)
 	}
 	if isUsersRead {
 		s.noteRead(req, b)
@@ -109,7 +118,7 @@ func (s *Store) noteRead(req *getmessage.Request, b *getmessage.Batch) {
 // retryAtEnd repeats a pull that has found nothing, if the queue has another end after dispatch. An append does not
 // wait for dispatch, so its message may be only in the log. The result is the generation of the batch.
 func (s *Store) retryAtEnd(
-	ctx context.Context, req *getmessage.Request, b *getmessage.Batch, read *generation.Generation,
+	ctx context.Context, req *getmessage.Request, b *getmessage.Batch, o pulls.Options, read *generation.Generation,
 ) (_ *generation.Generation, err error) {
 	if err := s.dispatch.Refresh(ctx); err != nil {
 		return nil, err
@@ -119,7 +128,7 @@ func (s *Store) retryAtEnd(
 		return read, nil
 	}
 	if end, _ := q.KnownEnd(); end != b.MaxOffset {
-		if read, err = s.get(ctx, req, b); err != nil {
+		if read, err = s.get(ctx, req, b, o); err != nil {
 			return nil, err
 		}
 	}
@@ -144,11 +153,13 @@ func (s *Store) updateEnd(
 }
 
 // get reads a batch from one generation of a queue, and returns that generation.
-func (s *Store) get(ctx context.Context, req *getmessage.Request, b *getmessage.Batch) (*generation.Generation, error) {
+func (s *Store) get(
+	ctx context.Context, req *getmessage.Request, b *getmessage.Batch, o pulls.Options,
+) (*generation.Generation, error) {
 	for {
 		found, ok := s.view.Find(req.Topic, req.QueueID)
 		if !ok {
-			return nil, s.reader.Get(ctx, nil, req, b)
+			return nil, s.reader.GetWith(ctx, nil, req, b, o.Fetch)
 		}
 		read := found.Generation()
 		shown, err := found.ForPulls(ctx)
@@ -156,12 +167,12 @@ func (s *Store) get(ctx context.Context, req *getmessage.Request, b *getmessage.
 			b.Release()
 			return read, fmt.Errorf("get %s/%d at %d: %w", req.Topic, req.QueueID, req.Offset, err)
 		}
-		err = s.reader.Get(ctx, shown, req, b)
+		err = s.reader.GetWith(ctx, shown, req, b, o.Fetch)
 		if err != nil && s.outOfService(err, found) {
-			err = s.reader.Get(ctx, shown, req, b)
+			err = s.reader.GetWith(ctx, shown, req, b, o.Fetch)
 		}
-		if err == nil && b.Status == getmessage.OffsetTooSmall && s.mayRepeat(ctx, found, req, b.MinOffset) {
-			err = s.getRepeated(ctx, found, *req, b)
+		if err == nil && b.Status == getmessage.OffsetTooSmall && s.mayRepeat(ctx, found, req, o, b.MinOffset) {
+			err = s.getRepeated(ctx, found, req, b, o.Fetch)
 		}
 		if !read.Ended() {
 			return read, err
@@ -184,7 +195,9 @@ func (s *Store) outOfService(err error, q view.Queue) (again bool) {
 // readers. repeats.go in internal/store/retention has the reason and the bounds.
 
 // mayRepeat reports whether a request is that of such a group. first is where the queue begins for other readers.
-func (s *Store) mayRepeat(ctx context.Context, q view.Queue, req *getmessage.Request, first int64) bool {
+func (s *Store) mayRepeat(
+	ctx context.Context, q view.Queue, req *getmessage.Request, o pulls.Options, first int64,
+) bool {
 	if s.catalog == nil || s.readOnly || req.Group == "" || s.Role() != getmessage.Master {
 		return false
 	}
@@ -199,17 +212,19 @@ func (s *Store) mayRepeat(ctx context.Context, q view.Queue, req *getmessage.Req
 	if formerEnd, err := q.NumberAt(lost); err != nil || first > formerEnd {
 		return false
 	}
-	return generation.IsOfWorkQueue(req) || s.groups.HasOffsetUpTo(req.Topic, req.Group, req.QueueID, req.Offset)
+	return o.IsOfWorkQueue || s.groups.HasOffsetUpTo(req.Topic, req.Group, req.QueueID, req.Offset)
 }
 
 // getRepeated answers a request for which mayRepeat holds. Slaves hide those messages, so it involves none.
-func (s *Store) getRepeated(ctx context.Context, q view.Queue, req getmessage.Request, b *getmessage.Batch) error {
+func (s *Store) getRepeated(
+	ctx context.Context, q view.Queue, req *getmessage.Request, b *getmessage.Batch, f getmessage.Fetch,
+) error {
 	shown, err := q.Recorded().ForPulls(ctx)
 	if err != nil {
 		return err
 	}
-	generation.SetMovable(&req, true) // so that the master does not fetch
-	err = s.reader.Get(ctx, shown, &req, b)
+	f.Movable = true // so that the master does not fetch
+	err = s.reader.GetWith(ctx, shown, req, b, f)
 	b.Decision.SuggestSlave = false
 	return err
 }
@@ -254,23 +269,22 @@ func (s *Store) PullAny(ctx context.Context, reqs []getmessage.Request, b *getme
 	if len(reqs) == 0 || b == nil {
 		return -1, errors.New("pull: there is no request, or the batch is nil")
 	}
-	marks, order := generation.MarksOf(b), turns.Of(b, len(reqs))
 	for isFirstRound := true; ; isFirstRound = false {
 		b.Release()
 		if err := ctx.Err(); err != nil {
 			return -1, err
 		}
 		idle := true
-		for round := order.Round(b.Turn, len(reqs)); round.Next(); {
+		for round := pulls.Round(b, len(reqs)); round.Next(); {
 			req := &reqs[round.Queue]
-			mark := generation.MarkOf(req)
+			mark := &req.Mark
 			if isFirstRound {
-				req.Offset = marks.Adopt(mark, readerOf(req), req.Offset)
+				pulls.Adopt(req, b)
 			}
 			from := req.Offset
 			done, err := s.tryPull(ctx, req, b)
-			marks.Remember(mark)
-			if len(reqs) > 1 && generation.TakeMissed(b) {
+			pulls.Remember(b, mark)
+			if len(reqs) > 1 && pulls.TakeMissed(b) {
 				s.sweep(reqs, round.Queue)
 			}
 			if req.Group == "" && err == nil && mark.Next == b.NextOffset {
@@ -281,7 +295,7 @@ func (s *Store) PullAny(ctx context.Context, reqs []getmessage.Request, b *getme
 			}
 			if done || err != nil {
 				if len(reqs) > 1 {
-					b.Turn = round.End(turns.Place(b))
+					pulls.EndRound(b, &round)
 				}
 				return round.Queue, err
 			}
@@ -296,22 +310,21 @@ func (s *Store) PullAny(ctx context.Context, reqs []getmessage.Request, b *getme
 // tryPull pulls once, and reports whether the batch is an answer of [Store.Pull]. If not, it moves req.Offset. The
 // offset belongs to the generation in the request's mark, which tryPull updates.
 func (s *Store) tryPull(ctx context.Context, req *getmessage.Request, b *getmessage.Batch) (done bool, err error) {
-	if rewind(req) {
+	if pulls.Rewind(req) {
 		return false, nil
 	}
-	read, err := s.answer(ctx, req, b)
+	read, err := s.answer(ctx, req, b, pulls.Options{})
 	if err == nil && b.NextOffset < req.Offset {
 		s.dispatch.Synchronize(ctx)
-		read, err = s.answer(ctx, req, b)
+		read, err = s.answer(ctx, req, b, pulls.Options{})
 	}
-	if rewind(req) {
+	if pulls.Rewind(req) {
 		return false, nil
 	}
 	if err != nil {
 		return false, err
 	}
-	mark := generation.MarkOf(req)
-	mark.Generation = cmp.Or(read, mark.Generation) // a deleted queue leaves the table
+	req.Mark.Generation = cmp.Or(read, req.Mark.Generation) // a deleted queue leaves the table
 	switch b.Status {
 	case getmessage.NoMatchedLogicQueue:
 		return false, fmt.Errorf("pull: %w: %.300q/%d", ErrUnknownQueue, req.Topic, req.QueueID)
@@ -324,32 +337,15 @@ func (s *Store) tryPull(ctx context.Context, req *getmessage.Request, b *getmess
 	case getmessage.OffsetOverflowBadly, getmessage.NoMessageInQueue:
 		if b.NextOffset < req.Offset && s.mayPrecedeDeletion(req) {
 			b.NextOffset = 0
-			mark.Abandon(0)
+			pulls.Abandon(req, 0)
 		}
 	}
 	if b.Status == getmessage.Found || b.Lost > 0 || len(b.Corrupt) > 0 {
-		mark.Answer(b.NextOffset)
+		pulls.Answer(req, b.NextOffset)
 		return true, nil
 	}
-	req.Offset = b.NextOffset
-	mark.Move(req.Offset)
+	pulls.Move(req, b.NextOffset)
 	return false, nil
-}
-
-func readerOf(req *getmessage.Request) *generation.Reader {
-	return &generation.Reader{Group: req.Group, Topic: req.Topic, QueueID: req.QueueID}
-}
-
-// rewind moves a request back if its queue was deleted or truncated below its offset, and reports whether it did.
-func rewind(req *getmessage.Request) bool {
-	mark := generation.MarkOf(req)
-	to := mark.Generation.Rewind(req.Offset)
-	if to == req.Offset {
-		return false
-	}
-	req.Offset = to
-	mark.Abandon(to)
-	return true
 }
 
 // mayPrecedeDeletion reports whether a deleted generation of a queue can have reached the offset of a request. A higher
@@ -369,7 +365,7 @@ func (s *Store) waitAny(ctx context.Context, reqs []getmessage.Request) {
 		req := &reqs[i]
 		cancel := s.Register(req, time.Time{}, func(w getmessage.Woken) { woken <- wakeup{i, w.Offset} })
 		defer cancel()
-		if generation.MarkOf(req).Generation.Rewind(req.Offset) != req.Offset { // since the pull
+		if req.Mark.Generation.Rewind(req.Offset) != req.Offset { // since the pull
 			return
 		}
 	}
@@ -382,16 +378,21 @@ func (s *Store) waitAny(ctx context.Context, reqs []getmessage.Request) {
 
 // skipRejected moves a request past the messages that its waiter has rejected, unless they are of another generation.
 func (s *Store) skipRejected(req *getmessage.Request, to int64) {
-	mark := generation.MarkOf(req)
-	if q, ok := s.view.Find(req.Topic, req.QueueID); ok && q.Generation() == mark.Generation {
-		req.Offset = to
-		mark.Move(to)
+	if q, ok := s.view.Find(req.Topic, req.QueueID); ok && q.Generation() == req.Mark.Generation {
+		pulls.Move(req, to)
 	}
 }
 
-// Register calls fn once, when a pull that found nothing yet should be repeated, or at the deadline (the
-// zero time is none). [getmessage.Waiters.Register] has the details. fn runs on another goroutine. It
-// should not block, and must not close this store. cancel reports whether it was in time.
+// Register calls fn once, when a pull that found nothing yet should be repeated, or at the deadline (the zero time is
+// none). The request's offset is the NextOffset of the caller's last pull. A message wakes the waiter if its queue
+// entry may match the filter, or if it became visible since that pull. So the next pull can still find nothing. The
+// request is not retained.
+//
+// fn runs on another goroutine and without a lock: it may register, cancel and pull. It should not block, because
+// waiters that are woken together are called one after the other, and it must not close this store. The filter's
+// MatchEntry is called under a lock, and must not call the store.
+//
+// cancel removes the waiter. It returns false if fn was called or is about to be. It may be called again, and by fn.
 //
 // These events wake waiters, or do not:
 //

@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/waiters"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -18,13 +19,14 @@ import (
 type heldQueue struct {
 	getmessage.Queue
 	max     atomic.Int64
-	waiters *getmessage.Waiters
+	waiters *waiters.Waiters
 	entry   []byte
 }
 
 func newHeldQueue(b *testing.B) *heldQueue {
 	q := &heldQueue{entry: consumequeue.Entry{Size: 100}.AppendTo(nil)}
-	q.waiters = getmessage.NewWaiters(func(string, int32) getmessage.Queue { return q }, func() getmessage.Role { return getmessage.Master })
+	find := func(string, int32) getmessage.Queue { return q }
+	q.waiters = waiters.New(find, func() getmessage.Role { return getmessage.Master })
 	b.Cleanup(q.waiters.Close)
 	return q
 }

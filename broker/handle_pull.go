@@ -14,9 +14,9 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/wake"
-	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/router"
+	"github.com/warmlog/warmlog/internal/store/pulls"
 	"github.com/warmlog/warmlog/routing"
 )
 
@@ -194,8 +194,8 @@ func (p *pullRequest) read(batch *getmessage.Batch) error {
 		defer func() { _ = p.ticket.AddMemory(-lists) }() // the answer counts the batch
 	}
 	began := time.Now()
-	generation.Forget(batch) // clients share the batch
-	if err := p.b.store.Get(p.b.ctx, &p.Request, batch); err != nil {
+	pulls.Forget(batch) // clients share the batch
+	if err := p.b.parts.GetWith(p.b.ctx, p.Request, batch, p.Options()); err != nil {
 		return err
 	}
 	p.b.traffic.AddRead(time.Since(began))

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
@@ -137,7 +138,7 @@ func (m modelLog) Bounds() (min, max int64) { return m.logMin, m.logMax }
 func (m modelLog) Map(off int64) (int64, []byte, pagecache.Mapping, error) {
 	switch {
 	case off < m.logMin:
-		return 0, nil, nil, getmessage.ErrRemoved
+		return 0, nil, nil, commitlog.ErrGone
 	case off >= m.logMax:
 		return 0, nil, nil, errBeyond
 	case off/m.segment == m.outOfService:

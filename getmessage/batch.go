@@ -5,7 +5,6 @@ import (
 	"slices"
 	"unsafe"
 
-	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/readahead"
 	"github.com/warmlog/warmlog/message"
@@ -26,8 +25,8 @@ type Batch struct {
 	Decision Decision
 	// Corrupt lists the messages that were skipped because their record is corrupt.
 	Corrupt []*message.CorruptionError
-	// Turn is the index of the request that the next Store.PullAny tries first; 0: a random one. PullAny sets it.
-	Turn int
+	// Memo is kept by the store.
+	Memo Memo `json:"-"`
 
 	records  []message.View
 	refs     []Ref // one for each segment with records
@@ -39,11 +38,7 @@ type Batch struct {
 	unsent   net.Buffers // likewise
 	// propertyBytes is the size of the last record's properties. It predicts where the topics of the next ones are.
 	propertyBytes int64
-	marks
 }
-
-// marks implements generation.Batch.
-type marks = generation.Marks
 
 // Records returns the messages. They are slices of the log's memory, and read-only: a write to a body can kill the
 // process. They are valid until Release, or the next Get or Pull with this batch. To change or keep a message, copy it

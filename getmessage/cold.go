@@ -24,10 +24,10 @@ func (c *coldRecords) release() {
 // cache returns the cache for reads from disk. A store supplies the one that all of its readers share.
 func (r *Reader) cache() *readahead.Cache {
 	r.openCache.Do(func() {
-		if log, ok := r.Log.(interface{ ReadAhead() *readahead.Cache }); ok {
+		if log, ok := r.Log.(storeLog); ok {
 			r.shared = log.ReadAhead()
 		} else {
-			r.shared = readahead.New(r.Log, readahead.Options{Budget: ownCacheBytes, Observe: r.ColdRead})
+			r.shared = readahead.New(r.Log, readahead.Options{Budget: ownCacheBytes})
 		}
 	})
 	return r.shared
@@ -104,7 +104,7 @@ func (s *scan) readCold(ctx context.Context, e consumequeue.Entry, off int64) er
 	}
 	r.Name, r.Queue, r.End, r.Filter = s.reader, s.q, s.b.MaxOffset, s.filter
 	r.Spans, r.Need = s.wanted(r.Spans[:0], e, off)
-	r.Alone, r.Relayed = s.repairs.isFor(off), s.isRelayed
+	r.Alone, r.Relayed = s.repairs.isFor(off), s.how.Relayed
 	buf, n, err := s.cache().Read(ctx, r)
 	if err != nil {
 		return err

@@ -9,7 +9,6 @@ import (
 
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
-	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/readahead"
 	"github.com/warmlog/warmlog/internal/files/remote"
 )
@@ -21,14 +20,6 @@ const (
 	maxRepairTime = time.Second
 )
 
-// repairableLog is the log of a store, which can have a corrupt record repaired.
-type repairableLog interface {
-	// AwaitRepair waits for the repair of the record at a physical offset, and reports whether to read it again.
-	AwaitRepair(ctx context.Context, off int64) (again bool, err error)
-	// AwaitsSource reports whether a node for which the group waits may still repair that record.
-	AwaitsSource(off int64) bool
-}
-
 // errAwaitsSource ends a pull at a corrupt record that must not be skipped yet.
 var errAwaitsSource = errors.New("the record may be intact at a source")
 
@@ -36,7 +27,7 @@ var errAwaitsSource = errors.New("the record may be intact at a source")
 type repairWaits struct {
 	began time.Time // of the first one; zero: there was none
 	last  int64     // queue offset of the last one
-	// awaitsSource is the result of repairableLog.AwaitsSource between the last wait and the read after it.
+	// awaitsSource is the result of storeLog.AwaitsSource between the last wait and the read after it.
 	awaitsSource bool
 }
 
@@ -55,7 +46,7 @@ func (s *scan) corrupt(ctx context.Context, e consumequeue.Entry, off int64, reb
 	s.Distrust()
 	s.verifyBelow, s.checkAll = math.MaxInt64, true
 	inLog := e.Real() && e.Offset < s.logMax
-	if log, ok := s.Log.(repairableLog); ok && inLog && !s.repairs.isFor(off) {
+	if log, ok := s.Log.(storeLog); ok && inLog && !s.repairs.isFor(off) {
 		if s.repairs.began.IsZero() {
 			s.repairs.began = time.Now()
 		} else if time.Since(s.repairs.began) > maxRepairTime {
@@ -67,7 +58,7 @@ func (s *scan) corrupt(ctx context.Context, e consumequeue.Entry, off int64, reb
 			return false, err
 		}
 		// A master that fetches the record from this slave asks the other nodes itself.
-		s.repairs.awaitsSource = !s.isRelayed && log.AwaitsSource(e.Offset)
+		s.repairs.awaitsSource = !s.how.Relayed && log.AwaitsSource(e.Offset)
 		if again {
 			s.mapping, s.b.cold.Cursor = nil, readahead.Cursor{} // a repair can replace the file
 			return s.retry(ctx, off)
@@ -95,7 +86,7 @@ func (s *scan) corrupt(ctx context.Context, e consumequeue.Entry, off int64, reb
 // message it takes some time, so that a caller that repeats it does not spin.
 func (s *scan) awaitSource(ctx context.Context) error {
 	s.b.Status, s.b.Decision.SuggestSlave, s.b.Decision.Reason = OffsetFoundNull, true, NextExpired
-	if s.fetchMode == generation.Patient {
+	if !s.how.Impatient && !s.how.Prefetch {
 		wake.Pause(ctx, remote.Patience)
 	}
 	return ctx.Err()

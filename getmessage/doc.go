@@ -1,8 +1,8 @@
 // Package getmessage answers pulls: it turns a consumer's request into a batch of records, a status, the next offset,
-// and a decision whether the consumer should pull from the slave instead. It also lets pulls wait for new messages.
+// and a decision whether the consumer should pull from the slave instead.
 //
-// It works with every log and queue that satisfy [Log] and [Queue]. It opens no file. Its only goroutines run the
-// callbacks of waiters and read ahead.
+// It works with every log and queue that satisfy [Log] and [Queue]. It opens no file. Its only goroutines read
+// ahead.
 //
 //	Request ─▶ boundary           is there a message at the offset?      status, next offset
 //	        ─▶ Queue.Slice        20-byte entries from the offset on     positions of records
@@ -83,13 +83,6 @@
 // To find uses of released records, run tests with the build tag warmlogdebug: such a use then ends with a fault and
 // the stack of the use.
 //
-// # Waiting
-//
-// No wake-up of [Waiters] is lost, because both sides write before they read:
-//
-//	dispatch    moves the queue's bounds, then calls Visible, which looks for waiters
-//	Register    adds the waiter, then compares its offset with the queue's bounds
-//
 // # Files
 //
 //	reader.go, scan.go    the steps and the rules of a pull
@@ -98,10 +91,5 @@
 //	fetched.go            records from a slave or the archive
 //	corrupt.go            when a pull waits for a repair, and when it skips a record
 //	decision.go, gap.go   the decision about the slave
-//	waiters.go            long polls
-//
-// # Locks
-//
-// No other lock is taken while Waiters.mu is held. Filter.MatchEntry is called with it held, and with the locks of the
-// caller of [Waiters.Visible]. Callbacks of waiters, and all methods of Log and Queue, are called without it.
+//	store.go              what only a store uses
 package getmessage

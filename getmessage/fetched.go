@@ -6,20 +6,14 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
-	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/readahead"
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/message"
 )
 
-// fetchingLog is the log of a store, whose slaves can supply its records.
-type fetchingLog interface {
-	Fetched() *remote.Cache
-}
-
 // fetched returns the cache of the records from slaves, or nil.
 func (r *Reader) fetched() *remote.Cache {
-	if log, ok := r.Log.(fetchingLog); ok {
+	if log, ok := r.Log.(storeLog); ok {
 		return log.Fetched()
 	}
 	return nil
@@ -58,7 +52,7 @@ func (s *scan) read(ctx context.Context, off int64) error {
 
 // fetch fills the batch with the records of a slave, and reports whether there was an answer in time.
 func (s *scan) fetch(ctx context.Context, off, physical int64) bool {
-	if s.fetchMode == generation.Prefetch {
+	if s.how.Prefetch {
 		s.fetched().Prefetch(ctx, s.want(off, physical))
 		return true
 	}
@@ -75,7 +69,7 @@ func (s *scan) fetch(ctx context.Context, off, physical int64) bool {
 func (s *scan) want(off, physical int64) *remote.Want {
 	return &remote.Want{
 		Name: s.reader, Offset: max(off, 0), End: s.b.MaxOffset, Physical: physical, Filter: s.filter,
-		FirstOnly: off < 0, Impatient: s.fetchMode == generation.Impatient,
+		FirstOnly: off < 0, Impatient: s.how.Impatient,
 	}
 }
 
@@ -83,7 +77,7 @@ func (s *scan) want(off, physical int64) *remote.Want {
 func (s *scan) readRun(ctx context.Context, w *remote.Want) (*remote.Run, error) {
 	run, err := s.fetched().Read(ctx, w)
 	if w.Missed {
-		generation.SetMissed(s.b)
+		s.b.Memo.Missed = true
 	}
 	return run, err
 }
@@ -208,7 +202,7 @@ func (s *scan) readExpired(ctx context.Context, off int64) error {
 	if !w.FirstOnly {
 		w.Offset = max(off, oldest)
 	}
-	if s.fetchMode == generation.Prefetch {
+	if s.how.Prefetch {
 		return s.prefetchExpired(ctx, w, oldest)
 	}
 	run, err := s.readRun(ctx, w)
@@ -239,7 +233,7 @@ func (s *scan) readExpired(ctx context.Context, off int64) error {
 	return nil
 }
 
-// prefetchExpired is readExpired for [generation.Prefetch].
+// prefetchExpired is readExpired for [Fetch].Prefetch.
 func (s *scan) prefetchExpired(ctx context.Context, w *remote.Want, oldest int64) error {
 	b := s.b
 	if run := s.fetched().Prefetch(ctx, w); run != nil {

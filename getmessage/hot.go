@@ -3,8 +3,8 @@ package getmessage
 import (
 	"context"
 
+	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
-	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/pagecache"
 )
 
@@ -40,7 +40,7 @@ func (s *scan) load(ctx context.Context, e consumequeue.Entry, off int64) (full 
 	case isResident:
 		s.mode, s.base, s.data = hot, s.segmentBase, s.segmentData
 		return false, nil
-	case first && s.fetchMode != generation.Prefetch:
+	case first && !s.how.Prefetch:
 		s.mode = cold
 		return s.loadCold(ctx, e, off)
 	}
@@ -117,7 +117,7 @@ func (s *scan) mapSegment(e consumequeue.Entry) error {
 	min, max := s.Log.Bounds()
 	switch {
 	case e.Offset < min:
-		return ErrRemoved
+		return commitlog.ErrGone
 	case e.End() > max:
 		return consumequeue.ErrEntry
 	}

@@ -8,19 +8,13 @@ import (
 	"runtime/debug"
 	"sync"
 	"sync/atomic"
-	"time"
 
-	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
-	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/readahead"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
 )
-
-// ErrRemoved is the error of [Log.Map] for a physical offset that the log no longer has.
-var ErrRemoved = commitlog.ErrGone
 
 // Ref keeps memory valid until it is released. It is an alias, so that implementations of [Queue] need not import this
 // package.
@@ -31,7 +25,7 @@ type Log interface {
 	// Bounds returns the offset of the oldest byte and the high watermark.
 	Bounds() (min, max int64)
 	// Map returns the segment that holds an offset: the offset of its first byte, its bytes up to the high watermark,
-	// and a reference to them. The error is ErrRemoved for an offset that the log no longer has.
+	// and a reference to them. The error is commitlog.ErrGone for an offset that the log no longer has.
 	Map(off int64) (base int64, data []byte, mapping pagecache.Mapping, err error)
 	// Fresh returns the physical offset from which on this process has written the log so recently that the
 	// bytes are resident. It is math.MaxInt64 if there are no such bytes.
@@ -58,7 +52,7 @@ type Queue interface {
 	// Rebuild corrects an entry that is missing or wrong, or marks its message as lost. If that takes long, the error
 	// is consumequeue.ErrRebuilding, unless wait is set.
 	Rebuild(ctx context.Context, off int64, wait bool) error
-	// Available reports whether no rebuild runs for an offset. After the rebuild, call Waiters.Wake with Changed.
+	// Available reports whether no rebuild runs for an offset.
 	Available(off int64) bool
 	// Corruption returns the error of an offset's entry.
 	Corruption(off int64, err error) *message.CorruptionError
@@ -77,8 +71,6 @@ type Reader struct {
 	// read ahead, or that a shared scan reads anyway, then fill the batch up to the memory limits. It has no effect
 	// with the policy Distance.
 	IncludeLoaded bool
-	// ColdRead, if set, is called after each successful Log.ReadCold. The time includes the wait in the scheduler.
-	ColdRead func(bytes int, took time.Duration)
 
 	role      atomic.Int32
 	distrusts atomic.Bool
@@ -100,7 +92,12 @@ func (r *Reader) Role() Role { return Role(r.role.Load()) }
 //
 // Get fails if a file cannot be read, if a mapping faults (with a *message.CorruptionError), if a record is corrupt and
 // Strict is set, or if ctx ends. The batch then has no records.
-func (r *Reader) Get(ctx context.Context, q Queue, req *Request, b *Batch) (err error) {
+func (r *Reader) Get(ctx context.Context, q Queue, req *Request, b *Batch) error {
+	return r.GetWith(ctx, q, req, b, Fetch{})
+}
+
+// GetWith is [Reader.Get] with another use of the store's replication group.
+func (r *Reader) GetWith(ctx context.Context, q Queue, req *Request, b *Batch, f Fetch) (err error) {
 	b.reset()
 	// This is Guard without a closure, which would move the local variables to the heap.
 	old := debug.SetPanicOnFault(true)
@@ -111,7 +108,7 @@ func (r *Reader) Get(ctx context.Context, q Queue, req *Request, b *Batch) (err 
 			err = mapfile.FaultError(p)
 		}
 	}()
-	if err := r.get(ctx, q, req, b); err != nil {
+	if err := r.get(ctx, q, req, b, f); err != nil {
 		b.Release()
 		return fmt.Errorf("get %s/%d at %d: %w", req.Topic, req.QueueID, req.Offset, err)
 	}
@@ -120,7 +117,7 @@ func (r *Reader) Get(ctx context.Context, q Queue, req *Request, b *Batch) (err 
 
 // get checks the offset against the bounds of the queue, prepares a scan, reads the records, and concludes. An offset
 // outside the bounds needs no scan, unless it is too small: another node or the archive may still have its message.
-func (r *Reader) get(ctx context.Context, q Queue, req *Request, b *Batch) error {
+func (r *Reader) get(ctx context.Context, q Queue, req *Request, b *Batch, f Fetch) error {
 	// The end of the log is read before the end of the queue, as in RocketMQ: an entry above it is newer.
 	_, logMax := r.Log.Bounds()
 	wasCold := b.Decision.Cold
@@ -141,10 +138,9 @@ func (r *Reader) get(ctx context.Context, q Queue, req *Request, b *Batch) error
 	if done && b.Status != OffsetTooSmall {
 		return nil
 	}
-	s := scan{Reader: r, q: q, b: b, filter: req.Filter, first: b.MinOffset, mayFetch: !generation.IsMovable(req),
+	s := scan{Reader: r, q: q, b: b, filter: req.Filter, first: b.MinOffset, how: f, mayFetch: !f.Movable,
 		reader:    readahead.Name{Group: req.Group, Topic: req.Topic, QueueID: req.QueueID},
 		continues: continues, wasCold: wasCold, logMax: logMax, threshold: b.Decision.Threshold, fresh: r.Log.Fresh()}
-	s.fetchMode = generation.FetchModeOf(req)
 	s.setLimits(req)
 	if done {
 		b.Lost = b.MinOffset - max(req.Offset, 0)
@@ -154,7 +150,7 @@ func (r *Reader) get(ctx context.Context, q Queue, req *Request, b *Batch) error
 	err := s.read(ctx, req.Offset)
 	if errors.Is(err, errMoved) { // the bounds are outdated
 		b.reset()
-		return r.get(ctx, q, req, b)
+		return r.get(ctx, q, req, b, f)
 	}
 	return s.conclude(ctx, req, err)
 }
@@ -167,7 +163,6 @@ func (s *scan) setChecks(req *Request) {
 	case req.Verify:
 		s.verifyBelow = s.fresh
 	}
-	s.isRelayed = generation.IsRelayed(req)
 	s.checkAll = req.CheckAll || req.Filter != nil || req.Verify || s.verifyBelow > 0
 }
 

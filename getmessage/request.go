@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
-	"github.com/warmlog/warmlog/internal/files/generation"
 )
 
 // Request is one pull at a store: of Store.Get, Store.Pull or Store.PullAny. A node takes a node.PullRequest instead.
@@ -37,14 +36,9 @@ type Request struct {
 	// broker set it for the pulls of their consumers.
 	Verify bool
 
-	//lint:ignore U1000 package generation uses it
-	mark // of the last Store.Pull or Store.PullAny
+	// Mark is set by Store.Pull, Store.PullAny and Store.Resume. Leave it zero in a new request.
+	Mark Mark `json:"-"`
 }
-
-// mark implements generation.Request.
-//
-//lint:ignore U1000 package generation uses it
-type mark = generation.RequestMark
 
 // Limits are upper limits of a batch, whatever the request allows. The first message that matches is always
 // returned, whatever its size.

@@ -6,7 +6,6 @@ import (
 
 	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
-	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/readahead"
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/message"
@@ -27,8 +26,7 @@ type scan struct {
 	continues   bool  // the pull begins where the last one of its batch ended
 	wasCold     bool  // the last pull of its batch has read from disk
 	mayFetch    bool  // a slave may supply records that this log has, too
-	isRelayed   bool  // see generation.SetRelayed
-	fetchMode   generation.FetchMode
+	how         Fetch
 	maxMessages int
 	maxBytes    int64
 	maxEntries  int64 // that the pull reads, however many the filter rejects
@@ -260,7 +258,7 @@ func (s *scan) record(e consumequeue.Entry, off int64) (message.View, error) {
 func (s *scan) failed(ctx context.Context, e consumequeue.Entry, off int64, rebuilt bool, err error) (bool, error) {
 	var segment *message.CorruptionError // that is out of service
 	switch {
-	case errors.Is(err, ErrRemoved):
+	case errors.Is(err, commitlog.ErrGone):
 		low, _, _ := s.q.Bounds(ctx)
 		if off < low { // the message has expired during the pull; a new one counts it in Batch.Lost
 			return false, errMoved

@@ -18,6 +18,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/turns"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/pulls"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
@@ -150,8 +151,8 @@ func (l *consumeLoop) turn(ctx context.Context, queue int32) error {
 	if err := l.read(ctx, p, from.Offset); err != nil {
 		return err
 	}
-	l.order.Set(int(queue), turns.Place(b))
-	if generation.TakeMissed(b) {
+	l.order.Set(int(queue), pulls.Place(b))
+	if pulls.TakeMissed(b) {
 		l.sweep(queue)
 	}
 	isReset := resets != n.offsets.Resets() && n.offsets.IsReset(p)
@@ -214,11 +215,9 @@ func (l *consumeLoop) read(ctx context.Context, p offsets.Position, offset int64
 		Group: p.Group, Topic: p.Topic, QueueID: p.Queue, Offset: offset,
 		MaxMessages: l.maxMessages(), MaxBytes: o.MaxBytes, Filter: o.Filter, Verify: true,
 	}
-	generation.SetOwnRead(&request)
-	generation.SetWatched(&request)
-	generation.SetFetchMode(&request, generation.Impatient)
-	generation.Forget(&l.batch) // the cursor has the generation
-	if err := l.node.store.Get(ctx, &request, &l.batch); err != nil {
+	how := pulls.Options{IsOwn: true, IsWatched: true, Fetch: getmessage.Fetch{Impatient: true}}
+	pulls.Forget(&l.batch) // the cursor has the generation
+	if err := parts.Of(l.node.store).GetWith(ctx, request, &l.batch, how); err != nil {
 		return err
 	}
 	l.node.router.NoteRead(remote.Name{Group: p.Group, Topic: p.Topic, QueueID: p.Queue}, &l.batch)

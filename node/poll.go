@@ -9,11 +9,10 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/remote"
-	"github.com/warmlog/warmlog/internal/files/turns"
 	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/pulls"
 	"github.com/warmlog/warmlog/routing"
 )
 
@@ -83,7 +82,7 @@ func (c *poll) run(ctx context.Context, requests []PullRequest) (p *pull, err er
 			return nil, err
 		}
 		if p, err = c.nextRound(ctx, first); p != nil && c.isShared {
-			c.batch.Turn = p.index + 1
+			c.batch.Memo.Turn = p.index + 1
 			c.sweep(requests, p)
 		}
 	}
@@ -98,13 +97,13 @@ func (c *poll) run(ctx context.Context, requests []PullRequest) (p *pull, err er
 // firstRound tries the requests, from the one whose turn it is. It returns nil if all of them wait.
 func (c *poll) firstRound(ctx context.Context, requests []PullRequest) (*pull, error) {
 	b := c.batch
-	for round := turns.Of(b, len(requests)).Round(b.Turn, len(requests)); round.Next(); {
+	for round := pulls.Round(b, len(requests)); round.Next(); {
 		c.pulls = c.pulls[:len(c.pulls)+1]
 		p := &c.pulls[len(c.pulls)-1]
 		p.index = round.Queue
 		if err := c.begin(ctx, p, &requests[p.index]); err != nil || c.ends(p) {
 			if c.isShared {
-				b.Turn = round.End(turns.Place(b))
+				pulls.EndRound(b, &round)
 				c.sweep(requests, p)
 			}
 			return p, err
@@ -132,7 +131,7 @@ func (c *poll) nextRound(ctx context.Context, first int) (*pull, error) {
 
 // sweep requests the next messages of the other queues from a slave, if a pull has waited for a round trip.
 func (c *poll) sweep(requests []PullRequest, answered *pull) {
-	if !generation.TakeMissed(c.batch) {
+	if !pulls.TakeMissed(c.batch) {
 		return
 	}
 	store := parts.Of(c.node.store)
@@ -218,9 +217,9 @@ func (c *poll) try(ctx context.Context, p *pull) error {
 		return c.refuse(ctx, p, n.unknownHistory())
 	}
 	if c.isShared && p.Request.Group == "" { // only the batch can tell such a reader that its queue was deleted
-		generation.MarksOf(b).Recall(&generation.Reader{Topic: p.Request.Topic, QueueID: p.Request.QueueID})
+		pulls.Recall(&p.Request, b)
 	}
-	if err := n.store.Get(ctx, &p.Request, b); err != nil {
+	if err := parts.Of(n.store).GetWith(ctx, p.Request, b, p.Options()); err != nil {
 		b.Release()
 		return c.refuse(ctx, p, err)
 	}

@@ -10,9 +10,9 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/workqueue"
+	"github.com/warmlog/warmlog/internal/store/pulls"
 )
 
 // queueBytes is the approximate memory of a waiting pop for each of its queues.
@@ -147,7 +147,7 @@ func (r *Reader) Peek(ctx context.Context) (Result, error) {
 		result.Rest += max(high-get.Offset, 0)
 		for get.Offset < high && result.room(req.Max) > 0 {
 			get.MaxMessages = result.room(req.Max)
-			generation.Forget(&batch.Batch) // the queues share the batch
+			pulls.Forget(&batch.Batch) // the queues share the batch
 			if err := r.s.o.Store.Get(ctx, &get, &batch.Batch); err != nil {
 				return Result{}, err
 			}

@@ -1,8 +1,8 @@
 // Package generation lets a reader notice that the offsets of its queue were used again, after a deletion or a
 // truncation. Without it, the reader would skip the new messages below its offset.
 //
-// Each queue has a [History] of [Generation] values. Requests and batches have a [Mark] with the generation of their
-// last pull. The public types embed [History], [RequestMark] and [Marks], which add no exported name to them.
+// Each queue has a [History] of [Generation] values. Requests and batches have a memo.Mark with the generation of
+// their last pull.
 //
 // Invariant: a generation ends before a message of the next one is visible. So a reader that finds its generation
 // current after a read has read no later one.

@@ -15,9 +15,6 @@ import (
 	"container/heap"
 	"sync"
 	"sync/atomic"
-
-	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/files/generation"
 )
 
 // maxYields is the number of turns in a row that a queue yields. The turn that it then keeps shows whether its place
@@ -122,18 +119,4 @@ func (h *byPhysical) Pop() any {
 	(*h)[end] = nil
 	*h = (*h)[:end]
 	return p
-}
-
-// Of returns the order of the pulls with a batch, for a number of requests. One request needs none.
-func Of(b *getmessage.Batch, requests int) *Order {
-	if requests < 2 {
-		return nil
-	}
-	kept := generation.OrderOf(b)
-	order, ok := (*kept).(*Order)
-	if !ok {
-		order = new(Order)
-		*kept = order
-	}
-	return order
 }

@@ -4,17 +4,17 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/pulls"
 	"github.com/warmlog/warmlog/routing"
 )
 
 // Pull is a pull without an answer. Its owner takes these steps, and repeats them after a long poll:
 //
 //  1. [Router.Resume], or [Router.Wake] after a long poll
-//  2. Store.Get with Request; if that fails, [Router.Refuse]
+//  2. GetWith of the store's parts, with Request and [Pull.Options]; if that fails, [Router.Refuse]
 //  3. [Router.Decide]
 type Pull struct {
 	// Request has the offset to read from. The router moves it after a reset, and past messages that a filter rejects.
@@ -48,10 +48,13 @@ func (p *Pull) Position() offsets.Position {
 	return offsets.Position{Topic: p.Request.Topic, Group: p.Request.Group, Queue: p.Request.QueueID}
 }
 
+// Options returns how the store reads for the pull.
+func (p *Pull) Options() pulls.Options {
+	return pulls.Options{IsOwn: true, Fetch: getmessage.Fetch{Movable: !p.Stays}}
+}
+
 // Resume notes where the consumer is. If its group was moved, it moves the pull there.
 func (r *Router) Resume(p *Pull) {
-	generation.SetOwnRead(&p.Request)
-	generation.SetMovable(&p.Request, !p.Stays)
 	p.Mark.Offset = p.Request.Offset
 	at, err := r.options.Offsets.Resume(p.Position(), p.Request.Offset, &p.Mark)
 	if p.epochs, p.IsUnknown = at.Epochs, err != nil; p.IsUnknown {

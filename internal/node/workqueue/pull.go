@@ -7,11 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/remote"
-	"github.com/warmlog/warmlog/internal/files/turns"
 	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/pulls"
 )
 
 // queueList has the queues of Options.Topics. It saves a busy group from listing them in each call.
@@ -68,10 +67,10 @@ func (g *Group) takeAny(ctx context.Context, queues []Request, max int, b *Batch
 		req := queues[round.Queue]
 		req.Max = max
 		if wait, err := g.take(ctx, req, b); err != nil || len(b.Leases) > 0 {
-			if next := round.End(turns.Place(&b.Batch)); next != turn+1 { // it has passed idle queues
+			if next := round.End(pulls.Place(&b.Batch)); next != turn+1 { // it has passed idle queues
 				g.turn.Store(int64(next))
 			}
-			if len(queues) > 1 && generation.TakeMissed(&b.Batch) {
+			if len(queues) > 1 && pulls.TakeMissed(&b.Batch) {
 				g.sweep(ctx, queues, round.Queue)
 			}
 			return wait, err

@@ -11,12 +11,12 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/node/workgroups"
 	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/pulls"
 	"github.com/warmlog/warmlog/internal/store/sources"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
@@ -315,10 +315,9 @@ func (t *taking) step(ctx context.Context) (more bool, err error) {
 	if scans {
 		get.Filter = t.req.Filter
 	}
-	generation.SetOwnRead(&get)
-	generation.SetOfWorkQueue(&get)
-	generation.Forget(&b.Batch) // the journal has the position, which other workers move
-	if err := g.store.Get(ctx, &get, &b.Batch); err != nil || b.Status == getmessage.OffsetFoundNull {
+	pulls.Forget(&b.Batch) // the journal has the position, which other workers move
+	err = parts.Of(g.store).GetWith(ctx, get, &b.Batch, pulls.Options{IsOwn: true, IsOfWorkQueue: true})
+	if err != nil || b.Status == getmessage.OffsetFoundNull {
 		return false, err
 	}
 	offsets, deleted := make([]int64, len(b.Records())), false

@@ -16,10 +16,10 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
-	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/files/timesearch"
 	"github.com/warmlog/warmlog/internal/store/health"
+	"github.com/warmlog/warmlog/internal/store/pulls"
 	"github.com/warmlog/warmlog/internal/store/sources"
 	"github.com/warmlog/warmlog/internal/store/view"
 	"github.com/warmlog/warmlog/message"
@@ -97,7 +97,7 @@ func (h *History) repeat(ctx context.Context, q view.Queue, attempt func() (isAn
 // readOnce is one attempt of Read, which waits for less than a second.
 func (h *History) readOnce(ctx context.Context, q view.Queue, off int64, b *getmessage.Batch) (bool, error) {
 	refusal := h.CheckRole()
-	generation.Forget(b)
+	pulls.Forget(b)
 	err := h.Get(ctx, &getmessage.Request{Topic: q.Topic(), QueueID: q.ID(), Offset: off, MaxMessages: 1}, b)
 	if refusal = cmp.Or(refusal, h.CheckRole()); err == nil && refusal != nil { // a slave answers for its own log
 		if h.Queues.Sources().IsMaster() { // it is still starting

@@ -4,9 +4,11 @@ import (
 	"context"
 	"iter"
 
+	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/remote"
+	"github.com/warmlog/warmlog/internal/store/pulls"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -44,6 +46,9 @@ type Reads interface {
 	// with ErrGone below the log, and with ErrBeyond above the high watermark.
 	Numbering(ctx context.Context, at int64) ([]consumequeue.Start, error)
 
+	// GetWith is warmlog.Store.Get with options. It takes a copy of the request, because a pointer that passes an
+	// interface would move the caller's request to the heap.
+	GetWith(ctx context.Context, req getmessage.Request, b *getmessage.Batch, o pulls.Options) error
 	// LocalBounds and LocalMessages are warmlog.Store.QueueBounds and Messages without the archive. They wait for no
 	// source.
 	LocalBounds(ctx context.Context, topic string, id int32) (low, end int64, _ error)

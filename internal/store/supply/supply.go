@@ -11,8 +11,8 @@ import (
 
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/commitlog"
-	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/remote"
+	"github.com/warmlog/warmlog/internal/store/pulls"
 	"github.com/warmlog/warmlog/internal/store/record"
 	"github.com/warmlog/warmlog/internal/store/view"
 	"github.com/warmlog/warmlog/message"
@@ -21,7 +21,7 @@ import (
 // Store is the store that supplies, as far as a Supplier reads through it.
 type Store interface {
 	// Answer answers a pull whose offset belongs to the present generation of its queue.
-	Answer(context.Context, *getmessage.Request, *getmessage.Batch) error
+	Answer(context.Context, *getmessage.Request, *getmessage.Batch, pulls.Options) error
 	// AwaitVisible waits until the queues have every message of the visible log, and returns the dispatched offset.
 	AwaitVisible(context.Context) (int64, error)
 	// FindQueue returns a queue after dispatching the rest of the log.
@@ -71,8 +71,7 @@ func (s *Supplier) Supply(ctx context.Context, r *remote.Request, buffer []byte)
 		return a.Answer, err
 	}
 	get := getmessage.Request{Group: r.Group, Topic: r.Topic, QueueID: r.QueueID, Verify: true}
-	generation.SetOwnRead(&get) // the group is at the master
-	generation.SetRelayed(&get)
+	o := pulls.Options{IsOwn: true, Fetch: getmessage.Fetch{Relayed: true}} // the group is at the master
 	if len(r.Rejected) > 0 {
 		get.Filter = rejectedTags(r.Rejected)
 	}
@@ -82,7 +81,7 @@ func (s *Supplier) Supply(ctx context.Context, r *remote.Request, buffer []byte)
 	began, maxSpan := time.Now(), min(s.Store.ReadAheadBudget()/supplySpanShare, maxSupplySpan)
 	for isFull := false; !isFull && a.Next < r.End; {
 		get.Offset, get.MaxBytes = a.Next, int64(r.MaxBytes-len(a.Records))
-		if err := s.Store.Answer(ctx, &get, &b); err != nil {
+		if err := s.Store.Answer(ctx, &get, &b, o); err != nil {
 			return a.endFor(err)
 		}
 		if len(b.Corrupt) > 0 && get.Filter != nil { // only a gap between offsets shows which message is corrupt

@@ -15,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/topicwatch"
+	"github.com/warmlog/warmlog/internal/files/waiters"
 	"github.com/warmlog/warmlog/internal/store/age"
 	"github.com/warmlog/warmlog/internal/store/checkpoint"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
@@ -66,8 +67,8 @@ func OpenParts(t testing.TB, paths layout.Store, readOnly bool) *Parts {
 	p := &Parts{Log: OpenLog(t, paths), Role: getmessage.Master}
 	role := func() getmessage.Role { return p.Role }
 	noQueue := func(string, int32) getmessage.Queue { return nil }
-	waiters := &topicwatch.Waiters{Waiters: getmessage.NewWaiters(noQueue, role)}
-	t.Cleanup(waiters.Close)
+	polls := &topicwatch.Waiters{Waiters: waiters.New(noQueue, role)}
+	t.Cleanup(polls.Close)
 	p.Health = health.New(health.Options{Paths: paths, Log: p.Log.Log, Clock: p.Clock, Logger: Logger})
 	var err error
 	p.Tombstones, err = tombstone.Open(tombstone.Options{Paths: paths, ReadOnly: readOnly})
@@ -80,7 +81,7 @@ func OpenParts(t testing.TB, paths layout.Store, readOnly bool) *Parts {
 	p.Dispatcher, err = dispatch.Open(dispatch.Options{
 		Paths: paths, Log: p.Log.Log, Files: files, ReadOnly: readOnly, Corrupt: p.Corrupt,
 		QueueFileSize: 4 * consumequeue.EntrySize, Indexer: p.Indexer, Rewinds: rewindList, Tombstones: p.Tombstones,
-		Waiters: waiters, Health: p.Health, Logger: Logger, Closed: new(atomic.Bool), Role: role,
+		Waiters: polls, Health: p.Health, Logger: Logger, Closed: new(atomic.Bool), Role: role,
 		Truncated: func(int64) {},
 	})
 	Must(t, err)

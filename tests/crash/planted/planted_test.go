@@ -57,11 +57,11 @@ func TestPlantedBugs(t *testing.T) {
 			Edits: []planted.Edit{{File: "internal/store/segments/tail.go",
 				Old: "|| seg.Base >= end {", New: `|| seg.Base >= end || planted("do not rewrite the tail") {`}}},
 		{Name: "wait without a check", Test: "TestWaitMissesNothing", Program: "tests/store",
-			Edits: []planted.Edit{{File: "getmessage/waiters.go", Old: "\tstate, cause := ws.check(ctx, req)\n", New: `
+			Edits: []planted.Edit{{File: "internal/files/waiters/waiters.go", Old: "\tstate, cause := ws.check(req)\n", New: `
 				if planted("wait without a check") {
 					return w
 				}
-				state, cause := ws.check(ctx, req)
+				state, cause := ws.check(req)
 				`}}},
 	})
 }

@@ -1,4 +1,4 @@
-package getmessage_test
+package waiters_test
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/waiters"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -24,7 +25,7 @@ import (
 // queue is a queue in memory. It calls its waiters when messages become visible.
 type queue struct {
 	topic   string
-	waiters *getmessage.Waiters
+	waiters *waiters.Waiters
 
 	mu       sync.Mutex
 	min, max int64
@@ -86,9 +87,9 @@ func (q *queue) add(tags ...string) (first int64, entries []byte) {
 }
 
 // newQueues returns an empty queue for each topic, and their waiters.
-func newQueues(t *testing.T, role getmessage.Role, topics ...string) (*getmessage.Waiters, []*queue) {
+func newQueues(t *testing.T, role getmessage.Role, topics ...string) (*waiters.Waiters, []*queue) {
 	var all []*queue
-	ws := getmessage.NewWaiters(func(topic string, id int32) getmessage.Queue {
+	ws := waiters.New(func(topic string, id int32) getmessage.Queue {
 		if i := slices.IndexFunc(all, func(q *queue) bool { return q.topic == topic && id == 0 }); i >= 0 {
 			return all[i]
 		}
@@ -358,8 +359,8 @@ func TestWakeReachesOneQueueAndCloseAll(t *testing.T) {
 		if cancel() {
 			t.Error("cancelled after it was called")
 		}
-		if w, err := ws.Wait(context.Background(), at(b, 0)); err != nil || w.Cause != getmessage.Closed {
-			t.Errorf("%+v, %v", w, err)
+		if w := wait(ws, at(b, 0)); w.Cause != getmessage.Closed {
+			t.Errorf("%+v", w)
 		}
 		ws.Close()
 		time.Sleep(time.Hour)
@@ -367,31 +368,9 @@ func TestWakeReachesOneQueueAndCloseAll(t *testing.T) {
 	})
 }
 
-// Wait returns when there is a message or its context ends.
-func TestWaitReturnsForMessagesAndContexts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ws, queues := newQueues(t, getmessage.Master, "a")
-		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-		defer cancel()
-		if _, err := ws.Wait(ctx, at(queues[0], 0)); !errors.Is(err, context.DeadlineExceeded) || ws.Len() > 0 {
-			t.Error(err, ws.Len())
-		}
-		if _, err := ws.Wait(ctx, at(queues[0], 0)); !errors.Is(err, context.DeadlineExceeded) {
-			t.Error(err)
-		}
-		go func() {
-			time.Sleep(time.Second)
-			queues[0].addVisible("x")
-		}()
-		if w, err := ws.Wait(context.Background(), at(queues[0], 0)); err != nil || w != (getmessage.Woken{}) {
-			t.Errorf("%+v, %v", w, err)
-		}
-	})
-}
-
 // registerAgain registers a waiter after each wake-up. The callback of the last one, which is registered
 // after Close, waits for released.
-func registerAgain(ws *getmessage.Waiters, q *queue, released <-chan struct{}, w getmessage.Woken) {
+func registerAgain(ws *waiters.Waiters, q *queue, released <-chan struct{}, w getmessage.Woken) {
 	ws.Register(at(q, 1), time.Time{}, func(next getmessage.Woken) {
 		if w.Cause == getmessage.Closed {
 			<-released
@@ -403,19 +382,19 @@ func registerAgain(ws *getmessage.Waiters, q *queue, released <-chan struct{}, w
 
 // Close waits for the callbacks of the waiters that were registered before it, and for no others.
 func TestCloseWaitsForEarlierRegistrationsOnly(t *testing.T) {
-	const waiters = 1000
+	const count = 1000
 	for _, c := range []struct {
 		name string
 		// callback is that of each waiter. A wait for released ends when Close has returned.
-		callback func(ws *getmessage.Waiters, q *queue, released <-chan struct{}, w getmessage.Woken)
+		callback func(ws *waiters.Waiters, q *queue, released <-chan struct{}, w getmessage.Woken)
 	}{
-		{"callbacks take time", func(*getmessage.Waiters, *queue, <-chan struct{}, getmessage.Woken) {
+		{"callbacks take time", func(*waiters.Waiters, *queue, <-chan struct{}, getmessage.Woken) {
 			time.Sleep(time.Millisecond)
 		}},
 		{"callbacks register again", registerAgain},
-		{"callbacks wait", func(ws *getmessage.Waiters, q *queue, _ <-chan struct{}, w getmessage.Woken) {
-			if w, err := ws.Wait(context.Background(), at(q, 1)); err != nil || w.Cause != getmessage.Closed {
-				panic(fmt.Sprintf("%+v, %v", w, err))
+		{"callbacks wait", func(ws *waiters.Waiters, q *queue, _ <-chan struct{}, w getmessage.Woken) {
+			if w := wait(ws, at(q, 1)); w.Cause != getmessage.Closed {
+				panic(fmt.Sprintf("%+v", w))
 			}
 		}},
 	} {
@@ -425,7 +404,7 @@ func TestCloseWaitsForEarlierRegistrationsOnly(t *testing.T) {
 					ws, queues := newQueues(t, getmessage.Master, "a", "b")
 					released := make(chan struct{})
 					var returned atomic.Int32
-					for n := range waiters {
+					for n := range count {
 						q := queues[n%2]
 						ws.Register(at(q, 0), time.Time{}, func(w getmessage.Woken) {
 							c.callback(ws, q, released, w)
@@ -437,12 +416,19 @@ func TestCloseWaitsForEarlierRegistrationsOnly(t *testing.T) {
 						queues[1].addVisible("x")
 					}
 					ws.Close()
-					if n := returned.Load(); n != waiters {
-						t.Errorf("Close returned before %d callbacks", waiters-n)
+					if n := returned.Load(); n != count {
+						t.Errorf("Close returned before %d callbacks", count-n)
 					}
 					close(released)
 				})
 			})
 		}
 	}
+}
+
+// wait registers a waiter without a deadline, and returns the argument of its callback.
+func wait(ws *waiters.Waiters, req *getmessage.Request) getmessage.Woken {
+	result := make(chan getmessage.Woken, 1)
+	ws.Register(req, time.Time{}, func(w getmessage.Woken) { result <- w })
+	return <-result
 }

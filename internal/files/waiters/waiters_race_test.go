@@ -1,4 +1,4 @@
-package getmessage_test
+package waiters_test
 
 import (
 	"context"

@@ -1,4 +1,13 @@
-package getmessage
+// Package waiters holds long polls: pulls that wait for a message.
+//
+// No wake-up is lost, because both sides write before they read:
+//
+//	dispatch    moves the queue's bounds, then calls Visible, which looks for waiters
+//	Register    adds the waiter, then compares its offset with the queue's bounds
+//
+// No other lock is taken while Waiters.mu is held. Filter.MatchEntry is called with it held, and with the locks of the
+// caller of [Waiters.Visible]. Callbacks of waiters, and all methods of a queue, are called without it.
+package waiters
 
 import (
 	"container/heap"
@@ -8,41 +17,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/tasks"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
 )
 
-// Cause is the reason why a waiter was woken.
-type Cause uint8
-
-const (
-	// Arrived: a message that the filter may match became visible.
-	Arrived Cause = iota
-	// Changed: the answer to the pull may be different now. The offset is outside the queue, the queue was
-	// truncated or rebuilt, the store has another role, or a file cannot be read.
-	Changed
-	// TimedOut: the deadline has passed.
-	TimedOut
-	// Deleted: the queue was deleted.
-	Deleted
-	// Closed: the waiters were closed.
-	Closed
-)
-
-// String returns the cause in a word.
-func (c Cause) String() string {
-	return [...]string{"arrived", "changed", "timed-out", "deleted", "closed"}[c]
-}
-
-// Woken is the argument of a waiter's callback.
-type Woken struct {
-	Cause Cause
-	// Offset is the queue offset to pull from: the requested one or, after Arrived and TimedOut, a
-	// later one if the filter rejects all messages between them.
-	Offset int64
-}
-
-// Waiters holds long polls: pulls that wait for a message. Make it with [NewWaiters]. The code that
+// Waiters are the long polls of a store. Make them with [New]. The code that
 // makes messages visible calls Visible for each of them, and Wake when a queue changes in another way.
 // All methods may be called concurrently.
 //
@@ -53,8 +33,8 @@ type Waiters struct {
 	// so only while there are waiters. Set it before the first Register.
 	OnRegister func()
 
-	find func(topic string, queueID int32) Queue
-	role func() Role
+	find func(topic string, queueID int32) getmessage.Queue
+	role func() getmessage.Role
 
 	// count is the number of waiters. No wake-up is lost: Visible loads count after it has changed the
 	// queue's bounds, and Register increments it before it reads the bounds.
@@ -83,8 +63,8 @@ type waitList struct {
 }
 
 type waiter struct {
-	fn        func(Woken) // nil after it was called or cancelled
-	filter    Filter
+	fn        func(getmessage.Woken) // nil after it was called or cancelled
+	filter    getmessage.Filter
 	requested int64 // offset
 	offset    int64 // the filter rejects all messages from requested up to this one
 	deadline  time.Time
@@ -104,47 +84,34 @@ const (
 	cancelled
 )
 
-// NewWaiters returns waiters for the queues that find returns, nil for an unknown one. role returns the
+// New returns waiters for the queues that find returns, nil for an unknown one. role returns the
 // store's role.
-func NewWaiters(find func(topic string, queueID int32) Queue, role func() Role) *Waiters {
+func New(find func(topic string, queueID int32) getmessage.Queue, role func() getmessage.Role) *Waiters {
 	ws := &Waiters{find: find, role: role, queues: map[queueName]*waitList{}}
 	ws.timer = time.AfterFunc(time.Hour, ws.expire)
 	ws.timer.Stop() // until there is a deadline
 	return ws
 }
 
-// Register calls fn once, when one of these happens:
-//
-//   - A message becomes visible at or above the request's offset, and its queue entry may match the filter. The pull can
-//     still find nothing, because the record is not compared.
-//   - The answer to the pull may be different now.
-//   - The deadline has passed. The zero time is no deadline.
-//   - Wake or Close is called.
-//
-// The request's offset is the NextOffset of the caller's last pull. A message that became visible after that
-// pull wakes the waiter at once, whether the filter matches it or not. The request is not retained.
-//
-// cancel removes the waiter. It returns false if fn was called or is about to be. cancel may be called again,
-// and by fn.
-//
-// fn runs on another goroutine and without a lock: it may register, cancel and pull. It should not block,
-// because waiters that are woken together are called one after the other. It must not call Close, which waits
-// for it. The filter's MatchEntry is called under a lock and must not call methods of Waiters.
-func (ws *Waiters) Register(req *Request, deadline time.Time, fn func(Woken)) (cancel func() bool) {
-	w := ws.register(context.Background(), req, deadline, fn)
+// Register is warmlog.Store.Register, which describes it. Wake and Close call fn, too. The filter's MatchEntry is
+// called under a lock and must not call methods of Waiters.
+func (ws *Waiters) Register(
+	req *getmessage.Request, deadline time.Time, fn func(getmessage.Woken),
+) (cancel func() bool) {
+	w := ws.register(req, deadline, fn)
 	return func() bool { return ws.cancel(w) }
 }
 
-func (ws *Waiters) register(ctx context.Context, req *Request, deadline time.Time, fn func(Woken)) *waiter {
+func (ws *Waiters) register(req *getmessage.Request, deadline time.Time, fn func(getmessage.Woken)) *waiter {
 	w := &waiter{fn: fn, filter: req.Filter, requested: req.Offset, offset: req.Offset, deadline: deadline}
 	if !ws.add(w, queueName{req.Topic, req.QueueID}) {
-		go fn(Woken{Closed, req.Offset}) // Close does not wait for it
+		go fn(getmessage.Woken{Cause: getmessage.Closed, Offset: req.Offset}) // Close does not wait for it
 		return w
 	}
 	if ws.OnRegister != nil {
 		ws.OnRegister()
 	}
-	state, cause := ws.check(ctx, req)
+	state, cause := ws.check(req)
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	switch {
@@ -159,26 +126,27 @@ func (ws *Waiters) register(ctx context.Context, req *Request, deadline time.Tim
 
 // check compares a request with its queue after the waiter was added, because a message may have become
 // visible since the pull. It returns the state of the waiter and, if it has to be called, the cause.
-func (ws *Waiters) check(ctx context.Context, req *Request) (state waitState, cause Cause) {
+func (ws *Waiters) check(req *getmessage.Request) (state waitState, cause getmessage.Cause) {
 	if req.Topic == "" || req.QueueID < 0 {
-		return called, Changed
+		return called, getmessage.Changed
 	}
 	var low, high int64
 	q := ws.find(req.Topic, req.QueueID)
 	if q != nil {
 		var err error
-		if low, high, err = q.Bounds(ctx); err != nil {
-			return called, Changed // a pull returns the error
+		if low, high, err = q.Bounds(context.Background()); err != nil {
+			return called, getmessage.Changed // a pull returns the error
 		}
 	}
-	status, next, _, outside := boundary(ws.role(), req.Offset, low, high)
-	switch {
-	case outside && (status == OffsetTooSmall || next != req.Offset):
-		return called, Changed
-	case outside:
+	switch off := req.Offset; {
+	case high > 0 && off < low: // the message is gone
+		return called, getmessage.Changed
+	case (off < low || off > high) && ws.role() != getmessage.Slave: // a master corrects the offset
+		return called, getmessage.Changed
+	case off < low || off >= high:
 		return waiting, 0
 	case q.Available(req.Offset):
-		return called, Arrived
+		return called, getmessage.Arrived
 	}
 	return rebuilding, 0
 }
@@ -232,7 +200,7 @@ func (ws *Waiters) detach(w, next *waiter) *waiter {
 }
 
 // call starts a task that calls a waiter, if it is not nil, and the next ones. The caller holds mu.
-func (ws *Waiters) call(first *waiter, cause Cause) {
+func (ws *Waiters) call(first *waiter, cause getmessage.Cause) {
 	if first == nil {
 		return
 	}
@@ -240,8 +208,8 @@ func (ws *Waiters) call(first *waiter, cause Cause) {
 	ws.tasks.Go(func() {
 		defer ws.calls.Done()
 		for w := first; w != nil; w = w.next {
-			woken := Woken{cause, w.requested}
-			if cause == Arrived || cause == TimedOut {
+			woken := getmessage.Woken{Cause: cause, Offset: w.requested}
+			if cause == getmessage.Arrived || cause == getmessage.TimedOut {
 				woken.Offset = w.offset
 			}
 			fn := w.fn
@@ -261,28 +229,12 @@ func (ws *Waiters) cancel(w *waiter) bool {
 	return w.state == cancelled
 }
 
-// Wait returns when the callback of [Waiters.Register] would be called, or with the error of ctx.
-func (ws *Waiters) Wait(ctx context.Context, req *Request) (Woken, error) {
-	if err := ctx.Err(); err != nil {
-		return Woken{}, err
-	}
-	result := make(chan Woken, 1)
-	w := ws.register(ctx, req, time.Time{}, func(w Woken) { result <- w })
-	select {
-	case w := <-result:
-		return w, nil
-	case <-ctx.Done():
-		ws.cancel(w)
-		return Woken{}, ctx.Err()
-	}
-}
-
 // Visible wakes the waiters for messages that became visible in a queue. entries are their encoded
 // entries, the first of them for offset first. Call it once for each message, in their order, after the
 // queue's bounds include them. While there are no waiters it costs one atomic load.
 func (ws *Waiters) Visible(topic string, queueID int32, first int64, entries []byte) {
 	if ws.Len() > 0 {
-		ws.wake(queueName{topic, queueID}, Arrived, func(w *waiter) bool { return w.matches(first, entries) })
+		ws.wake(queueName{topic, queueID}, getmessage.Arrived, func(w *waiter) bool { return w.matches(first, entries) })
 	}
 }
 
@@ -308,11 +260,11 @@ func (w *waiter) matches(first int64, entries []byte) bool {
 }
 
 // Wake wakes all waiters of a queue.
-func (ws *Waiters) Wake(topic string, queueID int32, cause Cause) {
+func (ws *Waiters) Wake(topic string, queueID int32, cause getmessage.Cause) {
 	ws.wake(queueName{topic, queueID}, cause, func(*waiter) bool { return true })
 }
 
-func (ws *Waiters) wake(name queueName, cause Cause, matches func(*waiter) bool) {
+func (ws *Waiters) wake(name queueName, cause getmessage.Cause, matches func(*waiter) bool) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	if l := ws.queues[name]; l != nil {
@@ -321,7 +273,7 @@ func (ws *Waiters) wake(name queueName, cause Cause, matches func(*waiter) bool)
 }
 
 // wakeList wakes those waiters of a list that match. The caller holds mu.
-func (ws *Waiters) wakeList(l *waitList, cause Cause, matches func(*waiter) bool) {
+func (ws *Waiters) wakeList(l *waitList, cause getmessage.Cause, matches func(*waiter) bool) {
 	var first *waiter
 	for i := len(l.waiters) - 1; i >= 0; i-- { // backwards, because remove moves the last one
 		if matches(l.waiters[i]) {
@@ -332,7 +284,7 @@ func (ws *Waiters) wakeList(l *waitList, cause Cause, matches func(*waiter) bool
 }
 
 // WakeAll wakes all waiters.
-func (ws *Waiters) WakeAll(cause Cause) {
+func (ws *Waiters) WakeAll(cause getmessage.Cause) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	for _, l := range ws.queues {
@@ -350,7 +302,7 @@ func (ws *Waiters) Close() {
 	ws.mu.Lock()
 	ws.closed = true
 	ws.mu.Unlock()
-	ws.WakeAll(Closed)
+	ws.WakeAll(getmessage.Closed)
 	ws.timer.Stop()
 	ws.calls.Wait()
 }
@@ -385,7 +337,7 @@ func (ws *Waiters) expire() {
 		}
 		first = ws.detach(w, first)
 	}
-	ws.call(first, TimedOut)
+	ws.call(first, getmessage.TimedOut)
 }
 
 // byDeadline is a heap, the earliest deadline first.

@@ -1,4 +1,4 @@
-package getmessage_test
+package waiters_test
 
 import (
 	"runtime"
@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/waiters"
 	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"go.uber.org/goleak"
@@ -113,7 +114,7 @@ func TestVisibleDoesNotAllocate(t *testing.T) {
 func BenchmarkVisible(b *testing.B) {
 	for _, name := range []string{"waiters=0", "waiters=100"} {
 		b.Run(name, func(b *testing.B) {
-			ws := getmessage.NewWaiters(func(string, int32) getmessage.Queue { return nil }, func() getmessage.Role { return getmessage.Master })
+			ws := waiters.New(func(string, int32) getmessage.Queue { return nil }, func() getmessage.Role { return getmessage.Master })
 			defer ws.Close()
 			if name == "waiters=100" {
 				for id := range int32(100) {
