@@ -12,7 +12,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
-	"github.com/warmlog/warmlog/broker/nameservice"
+	"github.com/warmlog/warmlog/broker/internal/naming"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/etcdtest"
@@ -32,7 +32,7 @@ func elected(t testing.TB, etcd *etcdtest.Server, o broker.Options) (*broker.Bro
 }
 
 // electedBrokers starts brokers with a lease and a name server. The first one leads, and all are in sync.
-func electedBrokers(t testing.TB, n, acks int) (all []*broker.Broker, service *nameservice.Server) {
+func electedBrokers(t testing.TB, n, acks int) (all []*broker.Broker, service *naming.Server) {
 	etcd := etcdtest.Start(t)
 	address, service := names(t)
 	var lease *etcdlease.Lease

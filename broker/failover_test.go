@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker"
-	"github.com/warmlog/warmlog/broker/nameservice"
+	"github.com/warmlog/warmlog/broker/internal/naming"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
@@ -17,8 +17,8 @@ import (
 )
 
 // names starts a name server, and returns its address, too.
-func names(t testing.TB) (string, *nameservice.Server) {
-	s := nameservice.NewServer(remoting.Options{})
+func names(t testing.TB) (string, *naming.Server) {
+	s := naming.NewServer(remoting.Options{})
 	return brokertest.Serve(t, s), s
 }
 

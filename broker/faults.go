@@ -3,7 +3,6 @@ package broker
 import (
 	"slices"
 
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -11,7 +10,7 @@ import (
 // of forwarding. The broker may still serve.
 func (b *Broker) Faults() []replication.Fault {
 	all := b.replication.Status().Faults
-	for _, f := range slices.Concat(private.Of(b.cluster.Names()).Faults(), b.forwarder.Faults()) {
+	for _, f := range slices.Concat(b.cluster.Names().Faults(), b.forwarder.Faults()) {
 		all = append(all, replication.Fault(f))
 	}
 	return all

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker"
-	"github.com/warmlog/warmlog/broker/nameservice"
+	"github.com/warmlog/warmlog/broker/internal/naming"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/long"
@@ -18,7 +18,7 @@ import (
 )
 
 // registeredPair opens a master and a slave that register at the address of a name service.
-func registeredPair(t *testing.T, address string, service *nameservice.Server) (g *group, slave *broker.Broker) {
+func registeredPair(t *testing.T, address string, service *naming.Server) (g *group, slave *broker.Broker) {
 	g = &group{t: t}
 	var pair [2]*broker.Broker
 	for id := range pair {
@@ -34,9 +34,9 @@ func registeredPair(t *testing.T, address string, service *nameservice.Server) (
 	return g, pair[1]
 }
 
-func awaitBothBrokers(t *testing.T, service *nameservice.Server) {
+func awaitBothBrokers(t *testing.T, service *naming.Server) {
 	t.Helper()
-	waitfor.State(t, "both brokers in the routes", func() ([]nameservice.Brokers, bool) {
+	waitfor.State(t, "both brokers in the routes", func() ([]naming.Brokers, bool) {
 		list, _ := service.Table.Brokers("")
 		return list, len(list) == 1 && len(list[0].Addresses) == 2
 	})

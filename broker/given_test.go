@@ -4,8 +4,6 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker"
-	"github.com/warmlog/warmlog/internal/base/private"
-	"github.com/warmlog/warmlog/internal/broker/config"
 )
 
 func TestSettingThatIsGivenWithItsDefaultDropsAChange(t *testing.T) {
@@ -15,6 +13,6 @@ func TestSettingThatIsGivenWithItsDefaultDropsAChange(t *testing.T) {
 	connect(t, b).configure("brokerPermission=4", "slaveReadEnable=false")
 	must(t, b.Close())
 
-	private.Of(&o).SetGiven(config.Given{"permission"})
+	o.Given = []string{"permission"}
 	connect(t, open(t, o)).wantConfig("brokerPermission=6", "slaveReadEnable=false")
 }

@@ -81,7 +81,7 @@ func (b *Broker) pull(r *remoting.Request) {
 	p.ID = pullIDOf(r)
 	if chargeFilter(p.ticket, p.Request.Filter) == nil && p.ticket.AddMemory(goroutineBytes) == nil {
 		b.work.Add(1)
-		polls.tasks.Go(p.begin) // it may wait for the disk
+		polls.conn.Go(p.begin) // it may wait for the disk
 	}
 }
 

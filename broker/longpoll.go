@@ -9,7 +9,6 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/quota"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/base/tasks"
 )
 
 // longPolls are the pulls of one connection that wait for messages.
@@ -19,9 +18,7 @@ type longPolls struct {
 	consumes atomic.Bool
 	// isTool is set once the connection has asked for the statistics of a group, as mqadmin cloneGroupOffset does.
 	isTool atomic.Bool
-	// tasks of the connection serve its pulls.
-	tasks *tasks.Queue
-	conn  *remoting.Conn
+	conn   *remoting.Conn // serves its pulls with Go
 	// handling keeps the calls of Broker.handle and close apart if Options.Wrap postpones requests.
 	handling sync.Mutex
 	// copying counts the connection's pulls that read, or whose unwritten answers have records from disk.
@@ -41,7 +38,7 @@ type longPolls struct {
 func longPollsOf(c *remoting.Conn) *longPolls {
 	l, ok := c.Value.(*longPolls)
 	if !ok {
-		l = &longPolls{tasks: tasks.Of(c), conn: c}
+		l = &longPolls{conn: c}
 		c.Value = l
 	}
 	return l
@@ -86,7 +83,7 @@ func (l *longPolls) remove(p *pullRequest) {
 }
 
 // wakeSoon starts to serve a waiting pull. It does not block.
-func (p *pullRequest) wakeSoon(w getmessage.Woken) { p.longPolls.tasks.Go(func() { p.wake(w) }) }
+func (p *pullRequest) wakeSoon(w getmessage.Woken) { p.longPolls.conn.Go(func() { p.wake(w) }) }
 
 // wake serves a waiting pull.
 func (p *pullRequest) wake(w getmessage.Woken) {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/warmlog/warmlog/broker/nameservice"
+	"github.com/warmlog/warmlog/broker/internal/naming"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/manualtest"
@@ -234,7 +234,7 @@ func listDifferences() string {
 
 // handledRequests returns a function that reports whether the broker or the name service handles a request.
 func handledRequests(t *testing.T) func(code int32) bool {
-	conn := brokertest.Dial(t, brokertest.Serve(t, nameservice.NewServer(remoting.Options{})))
+	conn := brokertest.Dial(t, brokertest.Serve(t, naming.NewServer(remoting.Options{})))
 	return func(code int32) bool {
 		if requestsByCode[code] != nil {
 			return code != remoting.UpdateStaticTopic // its handler refuses it

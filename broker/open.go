@@ -52,7 +52,7 @@ func newBroker(o Options) *Broker {
 	b := &Broker{
 		o:         o,
 		began:     time.Now(),
-		settings:  config.NewKeeper(o.settings(), o.given),
+		settings:  config.NewKeeper(o.settings(), o.Given),
 		consumers: clients.NewConsumers(o.MaxTable),
 		producers: clients.NewProducers(o.MaxTable),
 		locks:     clients.NewLocks(o.MaxTable),
@@ -60,7 +60,7 @@ func newBroker(o Options) *Broker {
 		searching: make(slots, 2*runtime.GOMAXPROCS(0)),
 		reading:   make(slots, maxReading),
 	}
-	b.settings.SetAsWritten(o.asWritten)
+	b.settings.SetAsWritten(o.AsWritten)
 	b.tables = metadata.New(metadata.Options{
 		Dir:           fsutil.Anchor(o.Dir),
 		MaxBytes:      o.MaxTable,

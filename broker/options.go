@@ -127,13 +127,16 @@ type Options struct {
 	Store  warmlog.Options
 	Logger *slog.Logger // nil: logs are discarded
 
-	//lint:ignore U1000 package private uses it
-	optionsAccess
+	// Given is for a program that reads the options from flags or a file, as warmlog serve does. It has the names of
+	// the flags of that command which the operator has set. The store drops a change by UPDATE_BROKER_CONFIG when its
+	// setting is newly given, even with the default value.
+	Given []string
+	// AsWritten has the settings whose options differ from the operator's text, by the same names, with their values in
+	// that text. The store keeps a change by UPDATE_BROKER_CONFIG while that text stays the same.
+	AsWritten map[string]string
 
-	given        config.Given      // see SetGiven
-	asWritten    config.Properties // see SetAsWritten
-	saveInterval time.Duration     // set by tests
-	holdTime     time.Duration     // set by tests
+	saveInterval time.Duration // set by tests
+	holdTime     time.Duration // set by tests
 }
 
 const (

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker"
-	"github.com/warmlog/warmlog/broker/nameservice"
+	"github.com/warmlog/warmlog/broker/internal/naming"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/long"
@@ -42,7 +42,7 @@ type member struct {
 
 func (m *member) start() {
 	o := m.options
-	service := nameservice.NewServer(remoting.Options{Logger: o.Logger})
+	service := naming.NewServer(remoting.Options{Logger: o.Logger})
 	if m.secure {
 		o = secured(m.t, o)
 		o.Security.Secret, service.Users = []byte("0123456789abcdef"), o.Users

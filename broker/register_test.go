@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/broker"
-	"github.com/warmlog/warmlog/broker/nameservice"
+	"github.com/warmlog/warmlog/broker/internal/naming"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
@@ -82,7 +82,7 @@ func TestDeletedTopicLeavesTheRoute(t *testing.T) {
 		for i := range others + 2 {
 			wantCode(t, c.do(brokertest.CreateTopic(fmt.Sprint("T", i), 1)), remoting.Success)
 		}
-		_, err := service.Table.Register(&nameservice.Registration{
+		_, err := service.Table.Register(&naming.Registration{
 			Name: "other", Address: "127.0.0.1:1", Topics: map[string]tables.Topic{"T0": {}},
 		}, time.Now())
 		must(t, err)
@@ -105,7 +105,7 @@ func TestDeletedTopicLeavesTheRoute(t *testing.T) {
 func TestReturningMasterReplacesTheTopicsOfItsGroup(t *testing.T) {
 	address, service := names(t)
 	for id := range int64(2) {
-		_, err := service.Table.Register(&nameservice.Registration{
+		_, err := service.Table.Register(&naming.Registration{
 			Name: "broker-a", ID: id, Address: fmt.Sprint("127.0.0.1:", id+1),
 			Topics: map[string]tables.Topic{"Orders": {}},
 		}, time.Now())

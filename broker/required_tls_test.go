@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker"
-	"github.com/warmlog/warmlog/broker/nameservice"
+	"github.com/warmlog/warmlog/broker/internal/naming"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -23,7 +23,7 @@ func loginWithTLS(t testing.TB, b *broker.Broker, name string) client {
 // The name service and the master require TLS. The slave does not, and finds out that they do.
 func TestBrokersUseTLSWhereItIsRequired(t *testing.T) {
 	t.Parallel()
-	service := brokertest.Serve(t, nameservice.NewServer(remoting.Options{RequireTLS: true}))
+	service := brokertest.Serve(t, naming.NewServer(remoting.Options{RequireTLS: true}))
 	o := broker.Options{NameServers: []string{service}}
 	o.Remoting.RequireTLS = true
 	master := open(t, secured(t, o))

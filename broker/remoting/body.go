@@ -4,8 +4,6 @@ import (
 	"io"
 	"sync"
 	"time"
-
-	"github.com/warmlog/warmlog/internal/base/tasks"
 )
 
 // Body is a body that is written without a copy, like a *getmessage.Batch.
@@ -37,7 +35,7 @@ func (c *Conn) sharesWrite(bytes int64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	hasRoom := bytes <= maxCopiedBody && int64(c.chunked+len(c.out))+bytes <= maxSharedOut
-	return hasRoom && (c.flushing || tasks.Of(c).HasWaiting())
+	return hasRoom && (c.flushing || c.tasks.HasWaiting())
 }
 
 // answerWith queues a copy of an answer, or else writes it.

@@ -58,15 +58,13 @@ type Conn struct {
 	callMu sync.Mutex
 	calls  map[int32]*Call // waiting calls, by opaque; nil: closed. Guarded by callMu
 
-	// The broker's pulls share this queue with the writes. So a write starts after the pulls that were ready before.
-	//lint:ignore U1000 package tasks uses it
-	taskQueue
+	tasks tasks.Queue // see Go
 }
 
-// taskQueue implements tasks.Owner.
-//
-//lint:ignore U1000 package tasks uses it
-type taskQueue = tasks.Access
+// Go is like the statement "go run()", for a handler that answers later. The functions of a connection and its writes
+// start in order, on goroutines that are reused. So the answers that are ready at the same time share one write. A
+// function that blocks delays no other one.
+func (c *Conn) Go(run func()) { c.tasks.Go(run) }
 
 func newConn(conn net.Conn, o *Options) *Conn {
 	c := &Conn{conn: conn, writer: conn, o: o, done: make(chan struct{}), calls: map[int32]*Call{}}

@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"time"
-
-	"github.com/warmlog/warmlog/internal/base/tasks"
 )
 
 var (
@@ -184,7 +182,7 @@ func (c *Conn) isSlowLocked() bool { return c.chunked+len(c.out) > maxUnsent }
 func (c *Conn) startFlushLocked() {
 	if !c.flushing && !c.batching && len(c.out)+len(c.chunks) > 0 {
 		c.flushing = true
-		tasks.Of(c).Go(c.flush)
+		c.Go(c.flush)
 	}
 }
 

@@ -10,7 +10,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog/broker"
-	"github.com/warmlog/warmlog/internal/base/private"
 	"github.com/warmlog/warmlog/internal/store/parts"
 )
 
@@ -127,8 +126,7 @@ func (a *app) runServe(ctx context.Context, f *serveFlags) error {
 		defer web.Close()
 		f.http = web.Addr().String()
 	}
-	private.Of(&o).SetGiven(f.given)
-	private.Of(&o).SetAsWritten(f.applied.AsWritten)
+	o.Given, o.AsWritten = f.given, f.applied.AsWritten
 	b, closeBroker, err := openBroker(ctx, running, o, lease, s)
 	if err != nil {
 		return err

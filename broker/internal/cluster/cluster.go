@@ -25,11 +25,11 @@ import (
 	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/internal/clients"
 	"github.com/warmlog/warmlog/broker/internal/metadata"
+	"github.com/warmlog/warmlog/broker/internal/naming"
 	"github.com/warmlog/warmlog/broker/internal/peer"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/internal/settings"
 	"github.com/warmlog/warmlog/broker/internal/traffic"
-	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/node/lifecycle"
@@ -71,7 +71,7 @@ type Options struct {
 type Cluster struct {
 	o     Options
 	began time.Time
-	names *nameservice.Registrar
+	names *naming.Registrar
 	peers peer.Dialer
 
 	node        *lifecycle.Node
@@ -81,8 +81,8 @@ type Cluster struct {
 	settings    *settings.Log
 	started     chan struct{} // closed when the five fields above are set
 
-	master    atomic.Pointer[nameservice.Registered] // of a slave, from the name servers; nil: unknown
-	promoting atomic.Bool                            // the progress of delayed messages is no longer the old master's
+	master    atomic.Pointer[naming.Registered] // of a slave, from the name servers; nil: unknown
+	promoting atomic.Bool                       // the progress of delayed messages is no longer the old master's
 
 	// topicsUncopied has the reason why a slave lacks the topics of its RocketMQ master; nil: it has them.
 	topicsUncopied atomic.Pointer[error]
@@ -118,7 +118,7 @@ func New(o Options) *Cluster {
 	c.ordered = make(chan []string, 1)
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	c.peers = peer.Dialer{Credentials: o.Users.Admin(), TLS: o.TLS}
-	c.names = nameservice.NewRegistrar(nameservice.RegistrarOptions{
+	c.names = naming.NewRegistrar(naming.RegistrarOptions{
 		Servers:     o.NameServers,
 		Current:     c.registration,
 		Changes:     c.registrationSince,

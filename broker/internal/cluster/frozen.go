@@ -4,8 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/warmlog/warmlog/broker/nameservice"
-	"github.com/warmlog/warmlog/internal/base/private"
+	"github.com/warmlog/warmlog/broker/internal/naming"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/node/router"
 )
@@ -22,7 +21,7 @@ const minSlaveExpiry = 4 * time.Second
 
 // slaveExpiry returns how long a slave stays in the routes after a registration.
 func slaveExpiry(deadAfter time.Duration) time.Duration {
-	return max(3*min(deadAfter, nameservice.Expiry/3), minSlaveExpiry)
+	return max(3*min(deadAfter, naming.Expiry/3), minSlaveExpiry)
 }
 
 // UnregisterLostSlaves removes the slaves that this master has lost from name servers before RocketMQ 5, until ctx
@@ -31,7 +30,7 @@ func (c *Cluster) UnregisterLostSlaves(ctx context.Context) {
 	away := absences{}
 	for wake.Pause(ctx, connectionCheck) {
 		for _, address := range away.check(c.slaveLinks(), max(c.o.DeadAfter, searchInterval)) {
-			if err := private.Of(c.names).UnregisterSlave(ctx, address); err != nil && ctx.Err() == nil {
+			if err := c.names.UnregisterSlave(ctx, address); err != nil && ctx.Err() == nil {
 				c.o.Logger.Warn("a lost slave may stay in the routes for two minutes", "slave", address, "error", err)
 			}
 		}

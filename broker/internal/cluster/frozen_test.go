@@ -6,12 +6,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/warmlog/warmlog/broker/nameservice"
+	"github.com/warmlog/warmlog/broker/internal/naming"
 )
 
 func TestExpiryOfASlaveFollowsDeadAfterWithinLimits(t *testing.T) {
 	for deadAfter, want := range map[time.Duration]time.Duration{
-		100 * time.Millisecond: minSlaveExpiry, 5 * time.Second: 15 * time.Second, math.MaxInt64: nameservice.Expiry,
+		100 * time.Millisecond: minSlaveExpiry, 5 * time.Second: 15 * time.Second, math.MaxInt64: naming.Expiry,
 	} {
 		if got := slaveExpiry(deadAfter); got != want {
 			t.Errorf("with %v the expiry is %v, want %v", deadAfter, got, want)

@@ -6,18 +6,18 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/warmlog/warmlog/broker/internal/naming"
 	"github.com/warmlog/warmlog/broker/internal/protocol"
-	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/routing"
 )
 
 // Names returns the broker's connection with the name servers.
-func (c *Cluster) Names() *nameservice.Registrar { return c.names }
+func (c *Cluster) Names() *naming.Registrar { return c.names }
 
 // registration returns the registration of this broker as it is now, or nil before Start.
-func (c *Cluster) registration() *nameservice.Registration {
+func (c *Cluster) registration() *naming.Registration {
 	select {
 	case <-c.started:
 	default:
@@ -32,7 +32,7 @@ func (c *Cluster) registration() *nameservice.Registration {
 
 // registrationSince returns the registration of a master with the topics that have changed since its last one, or nil
 // if more may have changed.
-func (c *Cluster) registrationSince(last *nameservice.Registration) *nameservice.Registration {
+func (c *Cluster) registrationSince(last *naming.Registration) *naming.Registration {
 	changed, ok := c.o.Tables.TopicsSince(last.Version)
 	r := c.registrationWith(func() tables.Configs[tables.Topic] { return changed })
 	if !ok || r.ID != routing.MasterID || last.ID != r.ID || last.Version.StateVersion != r.Version.StateVersion {
@@ -47,8 +47,8 @@ func (c *Cluster) registrationSince(last *nameservice.Registration) *nameservice
 }
 
 // registrationWith returns a registration, and calls getTopics if it needs topics.
-func (c *Cluster) registrationWith(getTopics func() tables.Configs[tables.Topic]) *nameservice.Registration {
-	r := &nameservice.Registration{
+func (c *Cluster) registrationWith(getTopics func() tables.Configs[tables.Topic]) *naming.Registration {
+	r := &naming.Registration{
 		Cluster:      c.o.Cluster,
 		Name:         c.o.Name,
 		ID:           c.router.PublicID(),
@@ -83,7 +83,7 @@ func (c *Cluster) peerAddresses() (all []string) {
 }
 
 // restrict removes from the topics of a registration the permissions that the broker lacks.
-func restrict(r *nameservice.Registration, permission int32) {
+func restrict(r *naming.Registration, permission int32) {
 	lacks := (protocol.PermRead | protocol.PermWrite) &^ permission
 	if lacks == 0 {
 		return
@@ -142,7 +142,7 @@ func (c *Cluster) findMasterLoop() {
 }
 
 // noteMaster stores the master's address that a name server has returned.
-func (c *Cluster) noteMaster(r nameservice.Registered) {
+func (c *Cluster) noteMaster(r naming.Registered) {
 	if r.MasterHA != "" {
 		c.master.Store(&r)
 	}

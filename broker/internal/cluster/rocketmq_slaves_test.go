@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/warmlog/warmlog/broker/nameservice"
+	"github.com/warmlog/warmlog/broker/internal/naming"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -16,7 +16,7 @@ import (
 
 // The former master has another id at the name server than among the nodes.
 func TestFormerMasterIsNotTakenForRocketMQ(t *testing.T) {
-	names := nameservice.NewServer(remoting.Options{})
+	names := naming.NewServer(remoting.Options{})
 	service := brokertest.Serve(t, names)
 	var log testproc.Log
 	registered := func(o *Options) {

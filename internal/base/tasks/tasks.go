@@ -85,14 +85,3 @@ func growStack(i int) byte {
 	var frame [5 << 10]byte
 	return frame[i]
 }
-
-// Access is embedded in a public type that has a queue. It adds no exported name to it.
-type Access struct{ queue Queue }
-
-func (a *Access) ownQueue() *Queue { return &a.queue }
-
-// Owner is a type that embeds [Access].
-type Owner interface{ ownQueue() *Queue }
-
-// Of returns the queue of its owner.
-func Of(o Owner) *Queue { return o.ownQueue() }

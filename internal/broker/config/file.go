@@ -45,7 +45,7 @@ type File struct {
 	Unused  []string // the keys without effect, in the order of the file
 	Notices []Notice
 	// AsWritten has the settings that were raised to RocketMQ's reading of the file, with their values before that.
-	AsWritten Properties
+	AsWritten map[string]string
 	// HasPassword is set if the file has one of passwordKeys.
 	HasPassword bool
 }
@@ -111,9 +111,10 @@ func (s *Settings) raiseToRocketMQ(in source, f *File) {
 		return key == minCopiesKey && isElected ||
 			key == hourKey && in.decides("retention") && deletionHoursOf(in.all) != someHours
 	})
+	f.AsWritten = map[string]string{}
 	for _, change := range written.Changes(s) {
 		name, value, _ := strings.Cut(change, "=")
-		f.AsWritten = append(f.AsWritten, Property{Key: name, Value: value})
+		f.AsWritten[name] = value
 	}
 }
 

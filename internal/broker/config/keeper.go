@@ -35,7 +35,7 @@ type kept struct {
 type Keeper struct {
 	configured Settings
 	given      Given
-	asWritten  Properties
+	asWritten  map[string]string
 	now        atomic.Pointer[Settings]
 
 	mu    sync.Mutex
@@ -52,7 +52,7 @@ func NewKeeper(configured Settings, given Given) *Keeper {
 
 // SetAsWritten passes [File.AsWritten], before Load. The file has these values as the origins of changes, and not
 // those that apply. Without them Load would drop saved changes, such as a longer retention.
-func (k *Keeper) SetAsWritten(values Properties) { k.asWritten = values }
+func (k *Keeper) SetAsWritten(values map[string]string) { k.asWritten = values }
 
 // Now returns the settings that are in effect. The caller must not change them.
 func (k *Keeper) Now() *Settings { return k.now.Load() }
@@ -101,7 +101,7 @@ func readChanges(path string) (changes map[string]kept, err error) {
 
 // originOf returns the origin of a row that has its configured value.
 func (k *Keeper) originOf(r Setting) origin {
-	return origin{cmp.Or(k.asWritten.Get(r.Name), r.Value.String()), k.given.Has(r.Name)}
+	return origin{cmp.Or(k.asWritten[r.Name], r.Value.String()), k.given.Has(r.Name)}
 }
 
 // changes returns the settings that differ from the configured ones.

@@ -1,0 +1,45 @@
+// Package nameservice is a name server of RocketMQ. Brokers register there, and clients ask it which brokers have a
+// topic. It serves the brokers and clients of RocketMQ 4.9 and 5, and the brokers of package broker.
+//
+// The server keeps the routes in memory: brokers register again after its restart. It gives no route rather than a
+// wrong one, because a client that gets none keeps the route that it has. Static topics are not supported.
+package nameservice
+
+import (
+	"net"
+	"sync"
+
+	"github.com/warmlog/warmlog/broker/acl"
+	"github.com/warmlog/warmlog/broker/internal/naming"
+	"github.com/warmlog/warmlog/broker/remoting"
+)
+
+// Server is a name server for brokers and clients.
+type Server struct {
+	// Users limits registrations to super users, so that no other client can redirect producers. Other changes need
+	// permissions. All clients may read routes. Set it before Serve. nil: all clients may do everything.
+	Users *acl.Table
+
+	inner    *naming.Server
+	setUsers sync.Once // a second listener is added while the first one serves
+}
+
+// NewServer returns a server. It sets o.Handler and o.Closed.
+func NewServer(o remoting.Options) *Server { return &Server{inner: naming.NewServer(o)} }
+
+// OpenConfig reads the configuration of ordered topics and the other key-value pairs from a file, if it exists, and
+// saves each change there. The format is that of RocketMQ's kvConfig.json. Call it before Serve. Without it, the pairs
+// last until the server is closed.
+//
+// The server also keeps the names of its brokers, in warmlogBrokers.json beside that file. After a restart it withholds
+// routes until they have registered again: for at least a second, and for at most 10 s, or 35 s for RocketMQ's.
+func (s *Server) OpenConfig(path string) error { return s.inner.OpenConfig(path) }
+
+// Serve accepts connections until the listener or the server is closed.
+func (s *Server) Serve(l net.Listener) error {
+	s.setUsers.Do(func() { s.inner.Users = s.Users })
+	return s.inner.Serve(l)
+}
+
+// Close closes all listeners and connections.
+func (s *Server) Close() { s.inner.Close() }
