@@ -47,7 +47,7 @@ type ColdStats struct {
 	DeliveredBytes int64 // of the records that readers have received from them
 
 	// The master of a node fetches backlogs from its slaves, and the messages that only they still have. It cannot
-	// fetch from a RocketMQ broker, or from a slave of release 0.4. Each reader that waits can hold one batch beyond
+	// fetch from a RocketMQ broker. Each reader that waits can hold one batch beyond
 	// the limit of FetchMemory.
 	FetchedBytes  int64 // of the records that slaves have supplied, with those that were requested ahead
 	FetchFailures int64 // requests that have failed, or whose answer was late

@@ -276,14 +276,10 @@ func (s *Store) stopWriting() error {
 	}
 	err = errors.Join(err, s.health.DispatchFailure(), s.dispatch.Stalled())
 	if err == nil {
-		err = s.checkpoints.SaveLast(context.Background())
+		err = s.checkpoints.Save(context.Background())
 	}
 	if err == nil {
 		s.archiver.SavePlaceAtClose()
-		if err := s.tombstones.Seal(); err != nil {
-			const text = "cannot rewrite the tombstones; releases up to 0.3 refuse the store until the next close"
-			s.options.Logger.Warn(text, "file", s.paths.Deleted(), "error", err)
-		}
 	}
 	// From here on, pulls under way change no files.
 	s.dispatch.Stop()

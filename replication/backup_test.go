@@ -24,7 +24,7 @@ func backUp(t *testing.T, store *warmlog.Store) string {
 	return dir
 }
 
-// forgetOrigin makes a backup like one of release 0.3.
+// forgetOrigin removes the epochs of its source from a backup.
 func forgetOrigin(t *testing.T, backup string) {
 	t.Helper()
 	file := layout.Sealed{Path: layout.Store(backup).Snapshot(), Name: "snapshot"}

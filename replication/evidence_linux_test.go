@@ -170,7 +170,7 @@ func (m *machine) wantStartWithin(limit time.Duration) {
 	}
 }
 
-// Release 0.3 has saved the ID of its mount.
+// A state without Opened has the ID of its mount.
 func TestUpgradeKeepsTheEvidence(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		_, a, b, _ := startTrio(t, 0, nil)

@@ -117,7 +117,7 @@ func TestLogIsInDoubtIfRecoveryEndsItAtACorruptRecord(t *testing.T) {
 	}
 }
 
-// Release 0.1 has recorded that slaves with RocketMQ's protocol may have more than the disk of its master.
+// Format 1 records that slaves with RocketMQ's protocol may have more than the disk of its master.
 func TestUncleanStopOfFormat1WithGuestsLeavesTheLogOpen(t *testing.T) {
 	t.Parallel()
 	store := openEmpty(t)

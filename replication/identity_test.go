@@ -47,7 +47,7 @@ func (g *group) each(do func(*machine)) {
 	}
 }
 
-// downgradeState removes what release 0.5 does not save about the identity.
+// downgradeState removes the fields about the identity that a saved state may lack.
 func (m *machine) downgradeState() {
 	editState(m.g.t, m.dir, func(state stateFields) {
 		for _, field := range []string{"name", "address", "aliases", "removals", "formerName"} {

@@ -108,7 +108,7 @@ func TestLateNodeContinuesExpiredQueues(t *testing.T) {
 	}
 }
 
-// The slave has a part of the log, no numbering and no record of one, as if an earlier release had made the copy.
+// The slave has a part of the log, no numbering and no record of one.
 func TestSlaveAsksForANumberingThatItLacks(t *testing.T) {
 	master := newAgingMaster(t)
 	storetest.Append(t, master.store, quietTopic, 0, 0, quietEnd)

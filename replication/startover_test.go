@@ -203,7 +203,6 @@ func TestRolledSegmentsDoNotCountAgainstTheHistory(t *testing.T) {
 	})
 }
 
-// A master of release 0.5 tells only where its log begins and ends.
 func TestGapIsFoundWithoutADescriptionOfTheOtherLog(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		_, slave := newHistoryPair(t, warmlog.Retention{})
@@ -285,7 +284,7 @@ func TestBackupDoesNotTakeAStartOverForExpiry(t *testing.T) {
 	}{
 		"history":           {},
 		"a restored backup": {whileDown: (*machine).restore},
-		"one of release 0.3": {whileDown: func(slave *machine, backup string) {
+		"one without an origin": {whileDown: func(slave *machine, backup string) {
 			slave.restore(backup)
 			forgetOrigin(slave.g.t, slave.dir)
 		}},

@@ -149,15 +149,6 @@ func TestLargeTablesFollowTheStore(t *testing.T) {
 	wantTables(t, killed)
 	storetest.Sound(t, killed)
 	must(t, killed.Close())
-	for _, paths := range []layout.Store{layout.Store(s.Dir()), layout.Store(killed.Dir())} {
-		var list []warmlog.Deletion
-		must(t, layout.Sealed{Path: paths.Deleted(), Name: "deleted", Kind: warmlog.ErrCorrupt}.Read(&list))
-		for number := range 2 {
-			if magic := storetest.ReadAt(t, paths.QueueTable(number), 0, 8); string(magic) != "warmqall" {
-				t.Errorf("the closed store has a table %q, which earlier releases cannot read", magic)
-			}
-		}
-	}
 }
 
 // changeQueues appends to some queues and deletes some. It may truncate the log, or remove a queue table.

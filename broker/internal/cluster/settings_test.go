@@ -99,7 +99,7 @@ func (r *recorder) messages(t *testing.T) int64 {
 	return end
 }
 
-// A master of release 0.5 dies after the first of its three steps.
+// The log has only the first of the three steps of a deletion.
 func TestNextMasterCompletesADeletion(t *testing.T) {
 	master := startRecorder(t, 0, nil)
 	slave := startRecorder(t, 1, master)

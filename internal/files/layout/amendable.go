@@ -25,8 +25,8 @@ import (
 // the xxhash64 of the 32 bytes before the amendment and of its JSON. Those bytes contain the previous checksum, so they
 // identify the whole file up to there.
 //
-// Unlike an appended line, this keeps the file valid JSON, also if a write is torn. So earlier releases report a newer
-// version instead of corruption. It also tells the two faults apart: a torn amendment still has a dot before its bar,
+// Unlike an appended line, this keeps the file valid JSON, also if a write is torn. It also tells a torn write from
+// corruption: a torn amendment still has a dot before its bar,
 // and no single changed bit makes a dot. Everything after the first dot is ignored.
 //
 // An Amendable is not safe for concurrent use.
@@ -53,7 +53,7 @@ const (
 	roomShare = 2
 )
 
-// HasRoom reports whether the file may have version 2, which earlier releases refuse.
+// HasRoom reports whether the file may have version 2.
 func (f *Amendable[V]) HasRoom() bool { return f.hasRoom }
 
 // Read returns the value, followed by its amendments. Its errors are those of [Sealed.Read].
@@ -150,15 +150,14 @@ func (f *Amendable[V]) hasMark(file *os.File) bool {
 	return f.mark != nil && err == nil && bytes.Equal(found, f.mark)
 }
 
-// Write replaces the file by one without amendments. With withRoom, a large value gets room for them if the disk has
-// the space.
-func (f *Amendable[V]) Write(v V, withRoom bool) error {
+// Write replaces the file by one without amendments. A large value gets room for them if the disk has the space.
+func (f *Amendable[V]) Write(v V) error {
 	f.mark, f.room = nil, 0
 	raw, err := json.Marshal(v)
 	if err != nil {
 		return err
 	}
-	if withRoom && len(raw) > maxReplaced {
+	if len(raw) > maxReplaced {
 		if err := f.writeWithRoom(raw); !fsutil.NoSpace(err) {
 			return err
 		}

@@ -27,7 +27,7 @@ func amended(t testing.TB) (f *layout.Amendable[string], values []string, conten
 	values = []string{strings.Repeat("x", 17<<10), `one","amendments":"`, "two"}
 	for i, v := range values {
 		if i == 0 {
-			storetest.Must(t, f.Write(v, true))
+			storetest.Must(t, f.Write(v))
 		} else if _, isDone := f.Amend(v); !isDone {
 			t.Fatalf("no room for %q", v)
 		}
@@ -106,18 +106,19 @@ func TestReaderFollowsAmendmentsUntilTheFileIsReplaced(t *testing.T) {
 	if got, err := reader.Read(); err != nil || len(got) != len(values)+amendments || !json.Valid(b) {
 		t.Errorf("the full file has %d values after %d amendments: %v", len(got), amendments, err)
 	}
-	for _, withRoom := range []bool{true, false} {
-		storetest.Must(t, f.Write(values[0], withRoom))
+	const small = "without room"
+	for _, v := range []string{values[0], small} {
+		storetest.Must(t, f.Write(v))
 		if _, ok := reader.ReadNew(); ok {
-			t.Errorf("with room %v: the reader misses the replacement", withRoom)
+			t.Errorf("%d bytes: the reader misses the replacement", len(v))
 		}
 		_, err := reader.Read()
 		if got, ok := reader.ReadNew(); err != nil || !ok || len(got) > 0 {
-			t.Errorf("with room %v: %q, %v, %v", withRoom, got, ok, err)
+			t.Errorf("%d bytes: %q, %v, %v", len(v), got, ok, err)
 		}
 	}
 	var sealed string
-	if err := f.Sealed.Read(&sealed); err != nil || sealed != values[0] || f.HasRoom() {
+	if err := f.Sealed.Read(&sealed); err != nil || sealed != small || f.HasRoom() {
 		t.Errorf("without room the file is not of version 1: %v", err)
 	}
 }

@@ -27,7 +27,7 @@ import (
 //
 // An extended table begins with "warmqal2" or "warmqso2". A later row there replaces an earlier one of its queue, or
 // removes it with the end -1. Its checksum covers the rows first and the head last, so that adding rows does not need
-// the earlier ones. Releases up to 0.3 take it for corrupt, and use the queue files and the log instead.
+// the earlier ones.
 const (
 	tableOfAll     = "warmqall"
 	tableOfSome    = "warmqsom"

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// A table of up to maxRewritten bytes is always written whole, in the form that earlier releases read.
+	// A table of up to maxRewritten bytes is always written whole.
 	maxRewritten = 16 << 10
 	// A larger one is written whole when its added rows would exceed this part of it. So the whole tables add a
 	// constant factor to the bytes of the changed rows.

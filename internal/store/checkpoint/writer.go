@@ -110,14 +110,6 @@ func (w *Writer) RestoreOffset(off int64) {
 // Save syncs all appended and dispatched data, and records the position. It updates the condition NoCheckpoint.
 func (w *Writer) Save(ctx context.Context) error { return w.save(ctx, withIndex) }
 
-// SaveLast is Save for a store that is closing. It leaves queue tables that earlier releases read.
-func (w *Writer) SaveLast(ctx context.Context) error {
-	w.mu.Lock()
-	w.tables.forget()
-	w.mu.Unlock()
-	return w.Save(ctx)
-}
-
 // indexRule selects whether a checkpoint syncs the key index.
 type indexRule uint8
 

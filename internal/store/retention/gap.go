@@ -19,8 +19,8 @@ import (
 // the only copy. To tell them apart, the follower applies its limits to the log that it would have now: its own
 // records, those that it has missed, and those of the leader.
 
-// Extent describes a log from the segment on at which another store begins to copy it. Nodes exchange it as JSON. Of a
-// node up to release 0.5, only From and End are known.
+// Extent describes a log from the segment on at which another store begins to copy it. Nodes exchange it as JSON. All
+// but From and End may be unknown.
 type Extent struct {
 	From int64 `json:"-"` // physical offset
 	End  int64 `json:"-"`

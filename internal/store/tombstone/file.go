@@ -138,7 +138,7 @@ func (t *Table) Save() error { return t.change(func(*Set) marks { return nil }) 
 func (t *Table) Clear() error {
 	t.fileMu.Lock()
 	defer t.fileMu.Unlock()
-	if err := t.replace(nil, true); err != nil {
+	if err := t.replace(nil); err != nil {
 		return err
 	}
 	t.mu.Lock()
@@ -186,17 +186,6 @@ func (t *Table) Expire(log Log) error {
 		t.publishLocked(merged)
 	}
 	return err
-}
-
-// Seal gives the file the version that releases up to 0.3 read. The store calls it after its last checkpoint. After an
-// error the file is still valid.
-func (t *Table) Seal() error {
-	t.fileMu.Lock()
-	defer t.fileMu.Unlock()
-	if !t.file.HasRoom() {
-		return nil
-	}
-	return t.replace(t.applied.Load(), false)
 }
 
 // changeEach gives each tombstone the result of a function.
@@ -249,12 +238,12 @@ func (t *Table) write(all *Set, unsaved, changes marks) error {
 	if _, isDone := t.file.Amend(entriesOf(maps.All(both))); isDone {
 		return nil
 	}
-	return t.replace(all.with(changes), true)
+	return t.replace(all.with(changes))
 }
 
 // replace replaces the file: see [layout.Amendable.Write].
-func (t *Table) replace(all *Set, withRoom bool) error {
+func (t *Table) replace(all *Set) error {
 	list := entriesOf(all.all)
 	defer t.options.Reserve.MeasureFiles()
-	return t.options.Reserve.Spend(func() error { return t.file.Write(list, withRoom) })
+	return t.options.Reserve.Spend(func() error { return t.file.Write(list) })
 }

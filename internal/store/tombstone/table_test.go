@@ -104,7 +104,7 @@ func (f *fixture) check(want ...consumequeue.Deletion) {
 
 func TestStoreWithoutDeletionsHasNoFile(t *testing.T) {
 	f := newFixture(t)
-	must(t, errors.Join(f.Add(nil), f.Truncate(0), f.Decide(0), f.Expire(logFrom(100)), f.Save(), f.Seal()))
+	must(t, errors.Join(f.Add(nil), f.Truncate(0), f.Decide(0), f.Expire(logFrom(100)), f.Save()))
 	_, err := os.Stat(f.paths.Deleted())
 	if err == nil || f.Changes() != 0 || f.IsDeleted([]byte(topic), 0, 0) {
 		t.Errorf("file: %v, changes: %d", err, f.Changes())
@@ -178,7 +178,7 @@ func TestTombstoneExpiresAfterTheFileOfItsSegment(t *testing.T) {
 	})
 }
 
-func TestLargeTableIsAmendedUntilItIsSealed(t *testing.T) {
+func TestLargeTableIsAmended(t *testing.T) {
 	f := newFixture(t)
 	f.enlarge()
 	size := len(f.content())
@@ -187,10 +187,6 @@ func TestLargeTableIsAmendedUntilItIsSealed(t *testing.T) {
 		t.Errorf("the file has %d bytes instead of %d, and begins with %.20s", len(b), size, b)
 	}
 	f.Table = f.open(false) // as after a kill
-	must(t, f.Seal())
-	if b := f.content(); !bytes.HasPrefix(b, []byte(`{"version":1,`)) {
-		t.Errorf("the sealed file begins with %.20s", b)
-	}
 	f.check(at(0, 100))
 }
 

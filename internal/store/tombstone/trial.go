@@ -44,7 +44,7 @@ func (x Trial) Save() error {
 	t.fileMu.Lock()
 	defer t.fileMu.Unlock()
 	if !t.options.ReadOnly {
-		if err := t.replace(t.applied.Load(), true); err != nil {
+		if err := t.replace(t.applied.Load()); err != nil {
 			return err
 		}
 	}

@@ -9,7 +9,7 @@ func TestOrderOfEpochs(t *testing.T) {
 	for _, pair := range [][2]Epoch{
 		{{Term: 1, Number: 9, ID: "z"}, {Term: 2, Number: 2}},
 		{{Term: 2, Number: 2, ID: "z"}, {Term: 2, Number: 3}},
-		{{Term: 2, Number: 2}, {Number: 3}}, // release 0.2 has no terms
+		{{Term: 2, Number: 2}, {Number: 3}}, // a saved epoch may lack its term
 		{{Number: 1}, {Term: 2, Number: 2}},
 		{{Number: 2, ID: "a"}, {Number: 2, ID: "b"}},
 	} {
