@@ -57,7 +57,8 @@ func TestPromotedSlaveHasNoPartOfBatch(t *testing.T) {
 		must(t, slave.node.Promote(t.Context(), true))
 		storetest.Whole(t, slave.store, "orders", 0, 10)
 		if end, _ := slave.node.Part().EpochEnd(epoch); end != begin || slave.node.Part().AcceptedFrom() != begin {
-			t.Errorf("the epoch ends at %d, the next begins at %d; want %d", end, slave.node.Part().AcceptedFrom(), begin)
+			t.Errorf("the epoch ends at %d, the next begins at %d; want %d",
+				end, slave.node.Part().AcceptedFrom(), begin)
 		}
 		storetest.Append(t, slave.store, "orders", 0, 10, 5)
 

@@ -51,8 +51,8 @@ func (r *refusal) isOfVersion4() bool {
 const oldPeerMemory = time.Minute
 
 // oldPeers remembers the names of the nodes that are too old. The welcome that only carries a report lacks
-// KnowsArchives at release 0.7, too. Without this memory, a take-over would fence such a node, fail to copy from it, and
-// begin again.
+// KnowsArchives at release 0.7, too. Without this memory, a take-over would fence such a node, fail to copy from it,
+// and begin again.
 type oldPeers struct {
 	limit int // of the names
 

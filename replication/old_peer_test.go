@@ -25,13 +25,14 @@ func wantTooOld(t *testing.T, err error) {
 func (p *scriptedPeer) wantReported(n *Node, name string) {
 	p.t.Helper()
 	faults := n.Status().Faults
-	if !slices.ContainsFunc(faults, func(f Fault) bool { return f.Name == name && strings.Contains(f.Cause, core.TooOldRemedy) }) {
+	hasRemedy := func(text string) bool { return strings.Contains(text, core.TooOldRemedy) }
+	if !slices.ContainsFunc(faults, func(f Fault) bool { return f.Name == name && hasRemedy(f.Cause) }) {
 		p.t.Errorf("the faults are %v, want %s with the remedy", faults, name)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	isWarning := func(line string) bool {
-		return strings.Contains(line, "WARN") && strings.Contains(line, core.TooOldRemedy)
+		return strings.Contains(line, "WARN") && hasRemedy(line)
 	}
 	if lines := strings.Split(p.lines.String(), "\n"); !slices.ContainsFunc(lines, isWarning) || len(lines) > 50 {
 		p.t.Errorf("the log is %s", &p.lines)
@@ -80,7 +81,8 @@ func TestSlaveNamesTheRemedyForAMasterOfVersion1(t *testing.T) {
 	l, result := client(t, func(c net.Conn) error { return n.attach(n.ctx, masterLink(n, c)) })
 	_, err := io.ReadFull(l.conn, make([]byte, len(greeting)))
 	storetest.Must(t, errors.Join(err, l.conn.Close()))
-	if err := waitfor.Receive(t, "the end of the connection", result); !strings.Contains(err.Error(), core.TooOldRemedy) {
+	err = waitfor.Receive(t, "the end of the connection", result)
+	if !strings.Contains(err.Error(), core.TooOldRemedy) {
 		t.Error(err)
 	}
 }

@@ -70,7 +70,8 @@ func TestVoterBesideAnotherNodeMakesSingleCopiesAFault(t *testing.T) {
 			master := start(t, t.TempDir(), o)
 			time.Sleep(longWait)
 			faults := master.node.Status().Faults
-			if slices.ContainsFunc(faults, func(f replication.Fault) bool { return f.Name == "single-copy" }) == other.Arbiter {
+			isSingleCopy := func(f replication.Fault) bool { return f.Name == "single-copy" }
+			if slices.ContainsFunc(faults, isSingleCopy) == other.Arbiter {
 				t.Errorf("the faults are %v", faults)
 			}
 		}))

@@ -20,8 +20,8 @@ type Limits struct {
 	MaxBytes    int64         `json:"maxBytes,omitempty"`
 }
 
-// own is what an entry has besides the members of RocketMQ. Each entry that a [Catalog] has written has it. Brokers keep
-// it, and RocketMQ drops it.
+// own is what an entry has besides the members of RocketMQ. Each entry that a [Catalog] has written has it. Brokers
+// keep it, and RocketMQ drops it.
 type own struct {
 	Limits
 	Metadata []byte `json:"metadata,omitempty"`
