@@ -110,8 +110,8 @@ func (s *Store) answer(
 
 // noteRead tells the node of a group that reads here, although no pull of the node has sent it.
 func (s *Store) noteRead(req *getmessage.Request, b *getmessage.Batch) {
-	if note := parts.Of(s).NoteRead; note != nil {
-		note(remote.Name{Group: req.Group, Topic: req.Topic, QueueID: req.QueueID}, b)
+	if router := parts.Of(s).Router; router != nil {
+		router.NoteRead(remote.Name{Group: req.Group, Topic: req.Topic, QueueID: req.QueueID}, b)
 	}
 }
 

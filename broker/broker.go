@@ -31,8 +31,6 @@ import (
 
 // Broker is an open broker.
 type Broker struct {
-	view
-
 	o       Options
 	address string         // for clients
 	host    netip.AddrPort // the same for records and message ids
@@ -81,9 +79,6 @@ type Broker struct {
 	work      sync.WaitGroup // goroutines that answer requests
 	closeOnce func() error
 }
-
-// view implements router.Viewer.
-type view = router.Access
 
 // Address returns the address for clients.
 func (b *Broker) Address() string { return b.address }

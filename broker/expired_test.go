@@ -70,7 +70,7 @@ func openUnevenPair(
 	return p
 }
 
-func knowsSlave(master *broker.Broker) bool { return len(router.ViewOf(master).Router.Known()) > 0 }
+func knowsSlave(master *broker.Broker) bool { return len(router.Find(master.Store()).Known()) > 0 }
 
 func TestMasterAnswersForTheOlderMessagesOfItsSlave(t *testing.T) {
 	t.Parallel()

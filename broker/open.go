@@ -182,7 +182,7 @@ func (b *Broker) openNode(ctx context.Context) (err error) {
 	b.parts = parts.Of(b.store)
 	b.replication = b.node.Replication()
 	b.router = b.node.Router()
-	b.view = b.newView()
+	b.router.SetView(b.newView())
 	b.traffic.IsSlave = func() bool { return !b.replication.IsMaster() }
 	b.offsets.Attach(b.store)
 	if err := b.restoreSettings(options.Replication.Acks); err != nil {

@@ -11,8 +11,8 @@ import (
 )
 
 // newView returns what the status page sees of the broker.
-func (b *Broker) newView() view {
-	return router.NewAccess(router.View{
+func (b *Broker) newView() router.View {
+	return router.View{
 		Router:      b.router,
 		Replication: b.replication,
 		Topics:      func(context.Context) (*catalog.Topics, error) { return b.tables.Catalog(), nil },
@@ -26,7 +26,7 @@ func (b *Broker) newView() view {
 			IsSystemTopic: b.isSystemTopic,
 			Faults:        b.Faults,
 		},
-	})
+	}
 }
 
 // maxBroadcastQueues limits the work of an update of the page, because clients choose their subscriptions.

@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -65,15 +66,23 @@ func newCollector(store *warmlog.Store, laggers []Lagger) *collector {
 		} else if l != nil {
 			c.laggers = append(c.laggers, l)
 		}
-		if v, ok := l.(router.Viewer); ok && c.view == nil {
-			c.view = router.ViewOf(v)
-		}
+		c.view = cmp.Or(c.view, viewOf(l))
 	}
 	if c.node == nil && c.view != nil {
 		c.node = c.view.Replication
 	}
 	store.Observe(c.activity)
 	return c
+}
+
+// viewOf returns the view of a Lagger that is a node or a broker, or nil.
+func viewOf(l Lagger) *router.View {
+	if owner, ok := l.(interface{ Store() *warmlog.Store }); ok {
+		if r := router.Find(owner.Store()); r != nil {
+			return r.View()
+		}
+	}
+	return nil
 }
 
 // descs has the metrics by their name without prefix. Those that end in _total are counters, the others gauges.
@@ -204,7 +213,7 @@ func (c *collector) queueLags(ctx context.Context) (ofNode, others []progress.La
 	for _, l := range c.laggers {
 		if lags, err := l.Lags(ctx); err != nil {
 			failed = errors.Join(failed, err)
-		} else if v, ok := l.(router.Viewer); ok && router.ViewOf(v) == c.view {
+		} else if c.view != nil && viewOf(l) == c.view {
 			ofNode = append(ofNode, lags...)
 		} else {
 			others = append(others, lags...)

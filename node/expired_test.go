@@ -31,7 +31,7 @@ func (m *member) keepSegments(n int64) int64 {
 // knowsStartOf waits until m has learned where the log of another node begins.
 func (m *member) knowsStartOf(other *member) {
 	m.t.Helper()
-	known, id := router.ViewOf(m.Node).Router.Known, router.ID(other.self().Name)
+	known, id := router.Find(m.Store()).Known, router.ID(other.self().Name)
 	waitfor.Equal(m.t, "the start of a log", other.Store().Stats().Min, func() int64 { return known()[id].Start })
 }
 

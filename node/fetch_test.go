@@ -52,7 +52,7 @@ func TestRouteOfAGroupShowsTheFetches(t *testing.T) {
 		for _, m := range []*member{master, slave} {
 			waitfor.Equal(t, "the route", router.Route{Node: "a", Reason: router.Fetched}, func() router.Route {
 				master.tryPull(t.Context(), node.PullRequest{Topic: topic, Group: group, Stay: true})
-				return router.ViewOf(m.Node).Router.Routes().Of(group, topic, 0)
+				return router.Find(m.Store()).Routes().Of(group, topic, 0)
 			})
 		}
 	})

@@ -104,7 +104,7 @@ func TestPullAtTheOffsetOfItsGroupNeedsNoCommittedMessageWhileASlaveIsAbsent(t *
 		for isAtGroup, want := range map[bool]int64{true: 8, false: 0} {
 			p := router.Pull{ID: router.PullID{Topic: topic, Group: group, Offset: 5}, IsAtGroup: isAtGroup}
 			p.Request = getmessage.Request{Topic: topic, Group: group, Offset: 5}
-			if got := router.ViewOf(master.Node).Router.Consumed(&p); got != want {
+			if got := router.Find(master.Store()).Consumed(&p); got != want {
 				t.Errorf("%+v needs the messages from %d on, want %d", p, got, want)
 			}
 		}

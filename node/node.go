@@ -17,8 +17,6 @@ import (
 
 // Node is an open node. All methods may be called concurrently. After Close they fail with warmlog.ErrClosed.
 type Node struct {
-	view
-
 	// The lifecycle, and those of its parts that requests use.
 	lifecycle   *lifecycle.Node
 	store       *warmlog.Store
@@ -31,9 +29,6 @@ type Node struct {
 	resets  wake.Point // wakes the long polls of groups that were reset
 	workers workgroups.Lister
 }
-
-// view implements router.Viewer.
-type view = router.Access
 
 // Open opens the store in a directory, creates it if necessary, loads the offsets and starts replication. ctx limits
 // only the opening.
@@ -52,7 +47,7 @@ func Open(ctx context.Context, dir string, o Options) (*Node, error) {
 	n.router = l.Router()
 	n.catalog = l.Catalog()
 	n.self = memberOf(n.router.Self())
-	n.view = router.NewAccess(router.View{
+	n.router.SetView(router.View{
 		Router: n.router, Replication: n.replication, Topics: n.catalog.Table, Workers: &n.workers,
 	})
 	parts.Of(n.store).SetSlaveRefusal(n.refuseAsSlave)

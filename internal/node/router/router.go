@@ -78,6 +78,7 @@ type Router struct {
 	parts       *parts.Parts
 	sources     *sources.Table
 	replication *replication.Node
+	view        *View        // see SetView
 	hadOthers   bool         // the store had met another node before it was opened
 	diskSize    func() int64 // in bytes, or 0; measured once, because it varies on some file systems
 
@@ -99,7 +100,7 @@ func New(o Options) *Router {
 	r.expiries = expiries{followed: time.Now(), connected: map[string]time.Time{}}
 	r.hadOthers = parts.Of(o.Store).Paths.WasReplicated()
 	r.parts = parts.Of(o.Store)
-	r.parts.NoteRead = r.NoteRead
+	r.parts.Router = r
 	r.formerNames = r.parts.Replication.FormerNames()
 	r.parts.Fetcher.SetSlaves(r.parts.Replication.Supplier)
 	r.diskSize = sync.OnceValue(func() int64 {

@@ -3,8 +3,10 @@ package router
 import (
 	"context"
 
+	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/internal/node/workgroups"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/progress"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -34,16 +36,14 @@ type BrokerView struct {
 	Faults        func() []replication.Fault // including those of replication
 }
 
-// Access is embedded in the node and in the broker. It adds no exported name to them.
-type Access struct{ view View }
+// Find returns the router of a store, or nil if that belongs to no node or broker.
+func Find(store *warmlog.Store) *Router {
+	r, _ := parts.Of(store).Router.(*Router)
+	return r
+}
 
-// NewAccess returns the access to a view.
-func NewAccess(v View) Access { return Access{v} }
+// SetView completes the router before users get its store.
+func (r *Router) SetView(v View) { r.view = &v }
 
-func (a *Access) nodeView() *View { return &a.view }
-
-// Viewer is a *node.Node or a *broker.Broker.
-type Viewer interface{ nodeView() *View }
-
-// ViewOf returns the view of a node or a broker.
-func ViewOf(v Viewer) *View { return v.nodeView() }
+// View returns the argument of SetView.
+func (r *Router) View() *View { return r.view }

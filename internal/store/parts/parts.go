@@ -79,9 +79,8 @@ type Parts struct {
 	Fetcher *history.Fetcher
 	Archive *archiver.Archiver
 
-	// NoteRead is nil unless the store belongs to a node or broker, which sets it before users get the store. It is
-	// called after each read that a user makes for a group with warmlog.Store.Get.
-	NoteRead func(remote.Name, *getmessage.Batch)
+	// Router is nil unless the store belongs to a node or broker, which sets it before users get the store.
+	Router Router
 
 	slaveRefusal func() error // see SetSlaveRefusal
 }
