@@ -8,6 +8,7 @@ import (
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/headers"
 	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -80,7 +81,7 @@ const recordSlack = 128
 
 // minRecordSize returns a size in bytes that the record of a message has at least.
 func minRecordSize(m *message.Message) int {
-	size := message.MinSize + len(m.Body) + len(m.Topic) + len(m.Keys) + len(m.Tags) + len(m.UniqueKey)
+	size := framing.MinSize + len(m.Body) + len(m.Topic) + len(m.Keys) + len(m.Tags) + len(m.UniqueKey)
 	if len(m.Headers) > 0 {
 		size += headers.Size(m.Headers)
 	}
@@ -109,9 +110,9 @@ func (s *Store) admitMessages(b *appendBatch, ms []*message.Message) (bytes int,
 		}
 		size := minRecordSize(m)
 		switch bytes += size; {
-		case int64(size)+message.BlankSize > segment:
+		case int64(size)+framing.BlankSize > segment:
 			return 0, fmt.Errorf("%w: record has %d bytes, segments have %d", ErrInvalid, size, segment)
-		case int64(bytes)+message.BlankSize > segment:
+		case int64(bytes)+framing.BlankSize > segment:
 			const format = "%w: %d bytes in %d records, segments of %d"
 			return 0, appendError(ms[0], fmt.Errorf(format, commitlog.ErrTooLarge, bytes, i+1, segment))
 		}

@@ -10,7 +10,6 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/files/generation"
-	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/readahead"
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/store/backlogcache"
@@ -137,7 +136,7 @@ func (s *Store) readAheadBudget() int64 {
 // applyReadAheadBudget divides the budget between log and queues.
 func (s *Store) applyReadAheadBudget() {
 	budget := s.readAheadBudget()
-	mapfile.CopiesOf(s.cache).SetLimit(max(budget/queueShare, 1))
+	s.cache.Copies().SetLimit(max(budget/queueShare, 1))
 	s.readAhead.SetBudget(budget - budget/queueShare)
 	s.fetched.SetBudget(budget / fetchShare)
 	s.backlog.SetMemory(budget / backlogShare)
@@ -159,11 +158,11 @@ func (s *Store) forgetBytes(from, to int64) {
 }
 
 func (s *Store) coldStats() ColdStats {
-	st, disk := s.readAhead.Stats(), mapfile.DiskOf(s.cache).Stats()
+	st, disk := s.readAhead.Stats(), s.cache.Disk().Stats()
 	fetched, cached := s.fetched.Stats(), s.backlog.Stats()
 	return ColdStats{
 		Budget:            s.readAheadBudget(),
-		Memory:            st.Memory + mapfile.CopiesOf(s.cache).Size(),
+		Memory:            st.Memory + s.cache.Copies().Size(),
 		Reads:             st.Reads,
 		ReadBytes:         st.ReadBytes,
 		DeliveredBytes:    st.DeliveredBytes,
@@ -176,7 +175,7 @@ func (s *Store) coldStats() ColdStats {
 		CacheMemory:       cached.Memory,
 		Slowed:            disk.IsSlowed,
 		SlowedTime:        disk.Slowed,
-		DirectFallback:    mapfile.DirectFallback(s.cache),
+		DirectFallback:    s.cache.DirectFallback(),
 	}
 }
 

@@ -16,7 +16,6 @@ import (
 	"github.com/warmlog/warmlog/internal/store/archiver"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/parts"
-	"github.com/warmlog/warmlog/pagecache"
 )
 
 // startLoops starts the background work of the store. Close ends it.
@@ -49,7 +48,7 @@ func (s *Store) startLoops() {
 	}
 	s.done.Go(func() { s.archiver.WatchLoop(ctx, s.retention.Wake) })
 	s.done.Go(func() { s.keepThreshold(ctx) })
-	s.done.Go(func() { mapfile.RetestDirect(ctx, s.cache, s.logDirectReads) })
+	s.done.Go(func() { s.cache.RetestDirect(ctx, s.logDirectReads) })
 	s.done.Go(func() { s.cache.Watch(ctx, s.advanceFresh) })
 }
 
@@ -72,9 +71,12 @@ func (s *Store) rebuildLater(q *consumequeue.Queue, rebuild func(context.Context
 // idleInterval is the time after which an unused file is closed and unmapped. It can take up to twice as long.
 const idleInterval = time.Minute
 
+// limitsInterval is the time between two readings of the limits, which operators change at run time.
+const limitsInterval = 10 * time.Second
+
 // keepThreshold refreshes the limits of memory and open files, and closes unused files, until ctx ends.
 func (s *Store) keepThreshold(ctx context.Context) {
-	tick := time.NewTicker(pagecache.RefreshInterval)
+	tick := time.NewTicker(limitsInterval)
 	defer tick.Stop()
 	swept := time.Now()
 	for {
@@ -234,7 +236,7 @@ func (s *Store) closingStep(format string, args ...any) {
 func (s *Store) close() error {
 	s.waiters.Close()
 	if s.options.disk == nil { // else it is the scheduler of a store that goes on
-		mapfile.DiskOf(s.cache).Stop()
+		s.cache.Disk().Stop()
 	}
 	s.stop()
 	if !s.readOnly {
@@ -254,7 +256,7 @@ func (s *Store) close() error {
 func (s *Store) closeFiles() {
 	s.reader.Close()
 	s.fetched.Close()
-	mapfile.CopiesOf(s.cache).Clear()
+	s.cache.Copies().Clear()
 	s.dispatch.CloseQueues()
 	s.log.Close()
 }

@@ -169,11 +169,11 @@ func (s *Store) openLog() error {
 		s.cache.KeepCold()
 	}
 	if o.DropBehind {
-		mapfile.DropBehind(s.cache)
+		s.cache.DropBehind()
 	}
-	mapfile.DiskOf(s.cache).SetRateLimit(o.MaxDiskRate)
+	s.cache.Disk().SetRateLimit(o.MaxDiskRate)
 	if o.disk != nil {
-		mapfile.ShareDisk(s.cache, o.disk)
+		s.cache.ShareDisk(o.disk)
 	}
 	var err error
 	s.log, err = commitlog.Open(s.paths.CommitLog(), commitlog.Options{
@@ -192,8 +192,8 @@ func (s *Store) openLog() error {
 	s.files = segments.Files{Log: s.log, Paths: s.paths, Clock: o.Clock, Note: s.notes.add}
 	s.records = segments.Reader{Log: s.log, Corrupt: &s.corrupt, DropBehind: o.DropBehind, AwaitRepair: s.awaitRepair}
 	s.readAhead = readahead.New(s.log, readahead.Options{
-		Direct: true, Observe: s.observers.coldRead, ReadingQueues: mapfile.CopiesOf(s.cache).Loading,
-		Disk: mapfile.DiskOf(s.cache), Sorted: s.backlog,
+		Direct: true, Observe: s.observers.coldRead, ReadingQueues: s.cache.Copies().Loading,
+		Disk: s.cache.Disk(), Sorted: s.backlog,
 	})
 	log := &cachedLog{s.log, s}
 	s.fetched = remote.New(log, o.Logger)
@@ -257,7 +257,7 @@ func (s *Store) openParts(previous layout.Checkpoint) error {
 	}
 	s.checkpoints = checkpoint.NewWriter(checkpoint.Options{
 		Paths: s.paths, State: s.state, Log: s.log, Dispatcher: s.dispatch, Health: s.health, Logger: o.Logger,
-		Reserve: s.reserve, Disk: mapfile.DiskOf(s.cache), Mode: mode, Previous: previous,
+		Reserve: s.reserve, Disk: s.cache.Disk(), Mode: mode, Previous: previous,
 	})
 	return nil
 }

@@ -3,7 +3,6 @@ package warmlog
 import (
 	"context"
 
-	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/supply"
@@ -25,7 +24,7 @@ func (s *Store) offerParts() {
 	s.access = parts.NewAccess(parts.Parts{
 		Appends: s.inner(), Reads: s.inner(), Follower: s.inner(),
 		Paths: s.paths, Queues: s.view, States: s.states, Log: s.log, Appender: s.appender, Reader: s.reader,
-		Disk: mapfile.DiskOf(s.cache), Files: s.cache, Health: s.health, Repair: s.openRepairer(),
+		Disk: s.cache.Disk(), Files: s.cache, Health: s.health, Repair: s.openRepairer(),
 		Retention: s.retention, Work: s.work, Reserve: s.reserve, Threshold: s.threshold,
 		Fetched: s.fetched, History: &s.history, Fetcher: fetcher, Archive: s.archiver, BacklogCache: s.backlog,
 		Supplier: &supply.Supplier{

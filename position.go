@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/message"
 )
@@ -48,7 +49,7 @@ type anchored struct {
 }
 
 func anchorOf(v *message.View) anchored {
-	checksum := uint32(xxhash.Sum64(v.Raw()[:message.MinSize]))
+	checksum := uint32(xxhash.Sum64(v.Raw()[:framing.MinSize]))
 	return anchored{anchor{v.PhysicalOffset(), max(checksum, 1)}, v.StoreTimestamp()}
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/remote"
@@ -351,7 +352,7 @@ func (s *Store) tryPull(ctx context.Context, req *getmessage.Request, b *getmess
 // mayPrecedeDeletion reports whether a deleted generation of a queue can have reached the offset of a request. A higher
 // offset is a caller's way to ask for the end of the queue.
 func (s *Store) mayPrecedeDeletion(req *getmessage.Request) bool {
-	return req.Offset <= s.view.DeletedBelow(req.Topic, req.QueueID)/message.MinSize
+	return req.Offset <= s.view.DeletedBelow(req.Topic, req.QueueID)/framing.MinSize
 }
 
 // waitAny returns when one of the pulls should be repeated, or ctx has ended.

@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 
 	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/store/indexer"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
 	"github.com/warmlog/warmlog/internal/store/rewinds"
@@ -146,7 +146,7 @@ const maxResults = 1 << 30
 func (s *Store) dropBehind(f *os.File) io.ReaderAt {
 	switch {
 	case s.options.DropBehind:
-		return mapfile.ColdReader(context.Background(), s.cache, f)
+		return s.cache.ColdReader(context.Background(), f)
 	case s.options.KeepCold:
 		return f
 	}
@@ -192,7 +192,7 @@ func (r *indexRecords) corruptionOfRecord(off int64, err error) *message.Corrupt
 	}
 	corruption, isCorrupt := errors.AsType[*message.CorruptionError](err)
 	_, isListed := r.store.corrupt.At(off)
-	hasHead := len(r.all.Buf) >= message.HeaderSize && message.PlausibleHead(r.all.Buf, off)
+	hasHead := len(r.all.Buf) >= framing.HeaderSize && framing.PlausibleHead(r.all.Buf, off)
 	if isCorrupt && (isListed || hasHead) {
 		return corruption
 	}

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/store/snapshot"
 )
@@ -44,7 +43,7 @@ func (s *Store) Snapshot(ctx context.Context, dir string) error {
 
 		IndexEntries: s.options.IndexEntries, NoIndex: s.options.NoIndex, DropBehind: true,
 		PauseRetention: true, // the copy of a trimmed store would delete segments while it is checked
-		disk:           mapfile.DiskOf(s.cache),
+		disk:           s.cache.Disk(),
 	}
 	bounds := func(dir string, o Options) (min, max, segmentSize int64, err error) {
 		opened, err := OpenContext(ctx, dir, o)

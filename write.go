@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/reserve"
@@ -348,7 +349,7 @@ func (s *Store) encode(ctx context.Context, b *appendBatch, m *message.Message, 
 	}
 	from := len(b.buf)
 	b.buf = message.AppendRecord(b.buf, &given, s.options.StoreHost, s.options.RecordCRC)
-	if size := int64(len(b.buf) - from); size+message.BlankSize > s.log.SegmentSize() {
+	if size := int64(len(b.buf) - from); size+framing.BlankSize > s.log.SegmentSize() {
 		return fmt.Errorf("%w: record has %d bytes, segments have %d", ErrInvalid, size, s.log.SegmentSize())
 	}
 	if s.window != nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
@@ -275,9 +276,9 @@ func (im *image) scan(b *testing.B, from int64, q *queueFloor) {
 			check(b, err)
 			buf := whole[:kept+n]
 			read += int64(n)
-			for len(buf) >= message.MinSize {
+			for len(buf) >= framing.MinSize {
 				size := int(be.Uint32(buf))
-				if be.Uint32(buf[4:]) != message.MagicV1 {
+				if be.Uint32(buf[4:]) != framing.MagicV1 {
 					break segment
 				}
 				if size > len(buf) {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/testing/backlog"
 	"github.com/warmlog/warmlog/internal/testing/memgroup"
@@ -107,11 +108,11 @@ type segments struct {
 
 // place returns the physical offset of the next record of n bytes. It writes a blank if the segment is full.
 func (s *segments) place(n int64) int64 {
-	if left := s.size - s.pos%s.size; n+message.BlankSize > left {
-		var blank [message.BlankSize]byte
-		message.PutBlank(blank[:], int32(left))
+	if left := s.size - s.pos%s.size; n+framing.BlankSize > left {
+		var blank [framing.BlankSize]byte
+		framing.PutBlank(blank[:], int32(left))
 		s.write(blank[:])
-		s.pos += left - message.BlankSize
+		s.pos += left - framing.BlankSize
 	}
 	return s.pos
 }

@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/testing/backlog"
-	"github.com/warmlog/warmlog/message"
 )
 
 // BenchmarkStream appends without pauses in one goroutine, while one group runs Consume.
@@ -43,7 +43,7 @@ func streamFloor(b *testing.B, body int) float64 {
 	check(b, err)
 	defer func() { check(b, unix.Munmap(mapped)) }()
 
-	size := message.MinSize + len(backlog.Topic) + body
+	size := framing.MinSize + len(backlog.Topic) + body
 	record, perWrite := slices.Repeat([]byte{1}, size), writeBytes/size
 	var written, delivered atomic.Int64
 	var consuming sync.WaitGroup

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -58,7 +59,7 @@ func TestMessageWithRoomStaysWholeInRetriesAndAsDeadLetter(t *testing.T) {
 	const room = 640 // as the package comment says
 	property := strings.Repeat("x", largestAccepted(t, 1<<15, func(text string) *remoting.Command {
 		return c.send(topic, 1, "", "large", text)
-	})-room+message.PropCRCSize)
+	})-room+framing.PropCRCSize)
 	body := strings.Repeat("x", int(b.Store().SegmentSize())-message.MaxProperties-1536)
 	c.succeeds(c.send(topic, 0, body, "large", property))
 	c.giveBack(group, awaitRecord(t, b, topic, 0), 1)
@@ -155,7 +156,7 @@ func TestFullPropertiesStayWholeWhenForwardedAndPopped(t *testing.T) {
 // These messages have no informative properties that could make room.
 func TestMessagesWithoutRoomDoNotBlockTheirConsumer(t *testing.T) {
 	b, c := openQuickRetries(t)
-	large := strings.Repeat("x", message.MaxProperties-message.PropCRCSize-len("large")-2)
+	large := strings.Repeat("x", message.MaxProperties-framing.PropCRCSize-len("large")-2)
 	for _, m := range []*message.Message{
 		{Topic: "Orders", Body: []byte("crowded"), Properties: []message.Property{{Name: "large", Value: large}}},
 		{Topic: "Orders", Body: make([]byte, b.Store().SegmentSize()-500)},

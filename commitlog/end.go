@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -65,7 +66,7 @@ func (l *Log) isBoundary(off int64) (bool, error) {
 		return reached == off, err
 	}
 	// A corrupt record may end there. Unlike a gap, it has its topic or its properties in its last bytes.
-	from := max(reached, off-message.MinSize)
+	from := max(reached, off-framing.MinSize)
 	file, err := os.Open(segment.Path())
 	if err != nil {
 		return false, err

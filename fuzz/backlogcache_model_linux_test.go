@@ -13,6 +13,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
@@ -107,9 +108,9 @@ func (s *laggingSlave) append(shapes []recordShape) {
 	var raw []byte
 	start := s.logEnd()
 	for _, shape := range shapes {
-		if left := s.segment - (start+int64(len(raw)))%s.segment; shape.size+message.BlankSize > left {
+		if left := s.segment - (start+int64(len(raw)))%s.segment; shape.size+framing.BlankSize > left {
 			blank := make([]byte, left)
-			message.PutBlank(blank, int32(left))
+			framing.PutBlank(blank, int32(left))
 			raw = append(raw, blank...)
 		}
 		raw = append(raw, s.addRecord(shape, start+int64(len(raw)))...)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
@@ -106,9 +107,9 @@ func (s *coldSlave) append(sizes []int) {
 		body := bytes.Repeat([]byte{s.version}, size)
 		m := message.Message{Topic: "t", QueueID: int32(n % 2), BornHost: storetest.Host, Body: body}
 		record := message.AppendRecord(nil, &m, storetest.Host, false)
-		if left := segment - (start+int64(len(raw)))%segment; int64(len(record)+message.BlankSize) > left {
+		if left := segment - (start+int64(len(raw)))%segment; int64(len(record)+framing.BlankSize) > left {
 			blank := make([]byte, left)
-			message.PutBlank(blank, int32(left))
+			framing.PutBlank(blank, int32(left))
 			raw = append(raw, blank...)
 		}
 		message.Stamp(record, int64(n/2), start+int64(len(raw)), s.store.Now().UnixMilli(), false)

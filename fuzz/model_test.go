@@ -15,6 +15,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
 )
@@ -74,7 +75,7 @@ func (l *madeLog) add(m message.Message, store int64) {
 	if len(l.segments) == 0 || used+int64(len(raw))+8 > l.segment {
 		if len(l.segments) > 0 {
 			left := l.segment - used
-			message.PutBlank(l.segments[len(l.segments)-1][used:], int32(left))
+			framing.PutBlank(l.segments[len(l.segments)-1][used:], int32(left))
 			l.end += left
 		}
 		l.segments = append(l.segments, make([]byte, l.segment))

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"github.com/warmlog/warmlog/internal/base/javatext"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -56,7 +57,7 @@ func FuzzProperties(f *testing.F) {
 			}
 		}
 		text := twinText(b)
-		if got := message.JavaString(b); got != text || utf8.Valid(b) && text != string(b) {
+		if got := javatext.Decode(b); got != text || utf8.Valid(b) && text != string(b) {
 			t.Fatalf("%q decodes to %q, want %q", b, got, text)
 		}
 		if message.JavaHash(b) != twinHash(text) {

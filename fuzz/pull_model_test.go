@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/pagecache"
 )
@@ -323,7 +324,7 @@ func (m *pullModel) roll() {
 		return
 	}
 	blank := make([]byte, m.segment-used)
-	message.PutBlank(blank, int32(len(blank)))
+	framing.PutBlank(blank, int32(len(blank)))
 	m.bytes = append(m.bytes, blank...)
 }
 
@@ -482,7 +483,7 @@ func (m *pullModel) deceptive() bool {
 	for i, s := range m.slots {
 		off := m.first + int64(i)
 		if p := m.places[s.entry.Offset]; p != nil && !p.names(m.topic, m.queue, off) && i > 0 && i < len(m.slots)-1 &&
-			(*message.Head)(p.raw).Names((*[12]byte)(s.entry.AppendTo(nil)), m.queue, off) {
+			(*framing.Head)(p.raw).Names((*[12]byte)(s.entry.AppendTo(nil)), m.queue, off) {
 			return true
 		}
 	}

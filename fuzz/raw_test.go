@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -21,10 +22,10 @@ func FuzzRaw(f *testing.F) {
 		}
 	}
 	blank := make([]byte, 100)
-	message.PutBlank(blank, 100)
+	framing.PutBlank(blank, 100)
 	f.Add(blank, int64(924), int64(1024))
 	f.Fuzz(func(t *testing.T, b []byte, off, size int64) {
-		if size < message.MinSize+message.BlankSize || size > 1<<31-1 {
+		if size < framing.MinSize+framing.BlankSize || size > 1<<31-1 {
 			return
 		}
 		if off >= 0 && off+int64(len(b)) > off {
@@ -41,14 +42,14 @@ func FuzzRaw(f *testing.F) {
 		}
 		for pos := off; len(b) > 0; {
 			left := size - pos%size
-			n, magic := message.Size(b)
-			if magic == message.MagicBlank {
+			n, magic := framing.Size(b)
+			if magic == framing.MagicBlank {
 				if int64(n) != left {
 					t.Fatalf("a blank of %d bytes was taken where %d are left", n, left)
 				}
 			} else {
 				v, err := message.Decode(b)
-				if err != nil || v.CheckAt(pos) != nil || int64(v.Size())+message.BlankSize > left {
+				if err != nil || v.CheckAt(pos) != nil || int64(v.Size())+framing.BlankSize > left {
 					t.Fatalf("at %d: taken: %v, %v", pos, err, v.CheckAt(pos))
 				}
 			}

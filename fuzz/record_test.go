@@ -13,7 +13,9 @@ import (
 	"testing"
 	"unsafe"
 
+	"github.com/warmlog/warmlog/internal/base/javatext"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/message"
 )
@@ -206,7 +208,7 @@ func checkRecord(t *testing.T, v *message.View, want *twinRecord, raw []byte) {
 	if at := v.CheckAt(want.physOffset + 1); !errors.Is(at, message.ErrMisplaced) {
 		t.Fatalf("CheckAt another place: %v", at)
 	}
-	if len(raw) >= message.HeaderSize && !message.PlausibleHead(raw[:message.HeaderSize], want.physOffset) {
+	if len(raw) >= framing.HeaderSize && !framing.PlausibleHead(raw[:framing.HeaderSize], want.physOffset) {
 		t.Fatal("the head of a record is not plausible")
 	}
 	if body, err := v.DecodedBody(nil, 1<<16); err == nil {
@@ -238,7 +240,7 @@ func pullRecord(t *testing.T, v *message.View, want *twinRecord, raw []byte) {
 		}
 	}
 	entry := [12]byte(consumequeue.EntryOf(v, want.physOffset).AppendTo(nil))
-	head := (*message.Head)(raw)
+	head := (*framing.Head)(raw)
 	if head.Names(&entry, want.queueID, want.queueOffset) != want.queued() {
 		t.Fatalf("its head is another: %x", *head)
 	}
@@ -282,7 +284,7 @@ func twinDispatched(rec *twinRecord, id *identity) bool {
 // within the bytes.
 func refused(t *testing.T, b []byte) {
 	t.Helper()
-	if len(b) >= message.MinSize {
+	if len(b) >= framing.MinSize {
 		b = b[:len(b):len(b)]
 		v := message.ViewOf(b)
 		within(t, &v, b)
@@ -310,7 +312,7 @@ func encodeAgain(t *testing.T, v *message.View, want *twinRecord, raw []byte) {
 		rebuilt = message.AppendProperty(rebuilt, string(name), string(value))
 	}
 	representable := bytes.Equal(rebuilt, props) && v.Check() == nil && want.bornPort <= math.MaxUint16 && want.storePort <= math.MaxUint16 &&
-		(want.version == 2) == (len(want.topic) > message.MaxTopicV1)
+		(want.version == 2) == (len(want.topic) > framing.MaxTopicV1)
 	if !representable || want.marked || m.Validate(crc) != nil {
 		return
 	}
@@ -345,14 +347,14 @@ func within(t *testing.T, v *message.View, raw []byte) {
 	_, _, _, _, _, _ = v.Size(), v.Version(), v.BodyCRC(), v.QueueID(), v.Flag(), v.QueueOffset()
 	_, _, _, _, _ = v.PhysicalOffset(), v.SysFlag(), v.BornTimestamp(), v.StoreTimestamp(), v.ReconsumeTimes()
 	_, _, _, _ = v.PreparedTransactionOffset(), v.Transaction(), v.Queued(), v.ID()
-	_, _ = message.HostString(v.BornHost()), message.HostString(v.StoreHost())
+	_, _ = javatext.Host(v.BornHost()), javatext.Host(v.StoreHost())
 	_, _ = v.TagCode(), v.Delayed()
 	_ = v.Check()
 	_ = v.CheckAt(v.PhysicalOffset())
 	_ = v.Is(string(v.Topic()), v.QueueID(), v.QueueOffset())
 	_ = v.Is("%LMQ%a", 0, 7)
-	if len(raw) >= message.HeaderSize {
-		_ = message.PlausibleHead(raw[:message.HeaderSize], 1000)
+	if len(raw) >= framing.HeaderSize {
+		_ = framing.PlausibleHead(raw[:framing.HeaderSize], 1000)
 	}
 	if b, err := v.DecodedBody(nil, 1<<16); err == nil && v.SysFlag()&message.SysFlagCompressed == 0 {
 		inside("decoded body", b)

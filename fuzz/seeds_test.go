@@ -14,6 +14,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/testing/fixtures"
 	"github.com/warmlog/warmlog/message"
 )
@@ -122,7 +123,7 @@ func seedRecords(t testing.TB) (all [][]byte) {
 		if !strings.HasSuffix(dir, "commitlog/") {
 			return
 		}
-		for len(b) >= message.BlankSize {
+		for len(b) >= framing.BlankSize {
 			v, err := message.Decode(b)
 			if err != nil {
 				return

@@ -6,6 +6,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/base/prefetch"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -82,7 +83,7 @@ const (
 // prefetchHeads prefetches the heads of the records of entries, and the tails of those that are checked first. The pull
 // wants n of them. Without it, the checks would wait for one cache miss after the other.
 func (s *scan) prefetchHeads(entries []byte, n int) {
-	const headBytes = message.MinSize + 4 // up to the first bytes of the body
+	const headBytes = framing.MinSize + 4 // up to the first bytes of the body
 	prefetch.Heads(s.segmentData, entries, s.segmentBase, headBytes)
 	last, tail := entries[(n-1)*consumequeue.EntrySize:n*consumequeue.EntrySize], s.topicBytes()+s.b.propertyBytes
 	prefetch.Tails(s.segmentData, last, s.segmentBase, tail, tail-1)
@@ -183,10 +184,10 @@ func (s *scan) residentEntries(entries []byte) (n int, from, to int64) {
 func loadHeads(data, entries []byte, base int64, low uint64) (sum byte) {
 	for len(entries) >= consumequeue.EntrySize {
 		at := binary.BigEndian.Uint64(entries) - uint64(base) // very large for a record before the segment
-		if at < low || at >= uint64(len(data)) || uint64(len(data))-at < message.MinSize {
+		if at < low || at >= uint64(len(data)) || uint64(len(data))-at < framing.MinSize {
 			break
 		}
-		head := (*message.Head)(data[at:])
+		head := (*framing.Head)(data[at:])
 		sum += head[0] + head[len(head)-1]
 		entries = entries[consumequeue.EntrySize:]
 	}
@@ -205,11 +206,11 @@ func viewsOf(
 		size := uint64(binary.BigEndian.Uint32(e[8:]))
 		at := pos - uint64(base) // very large for a record before the segment
 		room -= int64(size)
-		if at < low || at >= uint64(len(data)) || size > uint64(len(data))-at || size < message.MinSize || room < 0 {
+		if at < low || at >= uint64(len(data)) || size > uint64(len(data))-at || size < framing.MinSize || room < 0 {
 			return i
 		}
 		rec := data[at : at+size : at+size]
-		if !(*message.Head)(rec).Names(e, queueID, off+int64(i)) {
+		if !(*framing.Head)(rec).Names(e, queueID, off+int64(i)) {
 			return i
 		}
 		views[i] = message.ViewOf(rec)

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -18,7 +19,7 @@ func stored(t *testing.T, m message.Message, pos int64, continues bool) message.
 	m.Topic = "orders"
 	rec := message.AppendRecord(nil, &m, netip.AddrPort{}, true)
 	if continues {
-		message.ContinueBatch(rec, pos)
+		framing.ContinueBatch(rec, pos)
 	}
 	message.Stamp(rec, 0, pos, 1, true)
 	v, err := message.Decode(rec)
@@ -42,7 +43,7 @@ func TestBatchMarkLeavesFieldsAsGiven(t *testing.T) {
 	}
 	for _, given := range []int64{1 << 55, math.MaxInt64, math.MinInt64} {
 		v := stored(t, message.Message{PreparedTransactionOffset: given}, 0, false)
-		if message.CanContinueBatch(v.Raw()) {
+		if framing.CanContinueBatch(v.Raw()) {
 			t.Errorf("the mark would change the offset %d", given)
 		}
 	}
@@ -51,7 +52,7 @@ func TestBatchMarkLeavesFieldsAsGiven(t *testing.T) {
 func TestNoMessageForgesBatchMark(t *testing.T) {
 	for _, given := range []int64{0, 77} {
 		marked := stored(t, message.Message{PreparedTransactionOffset: given}, 4096, true)
-		field := int64(binary.BigEndian.Uint64(marked.Raw()[preparedAt:])) // as an earlier release returns it
+		field := int64(binary.BigEndian.Uint64(marked.Raw()[preparedAt:])) // as a client of RocketMQ decodes it
 		v := stored(t, message.Message{PreparedTransactionOffset: field, SysFlag: -1}, 4096, false)
 		if v.BatchContinues() || v.PreparedTransactionOffset() != given {
 			t.Errorf("a copy of %#x: read %d, mark %v", field, v.PreparedTransactionOffset(), v.BatchContinues())

@@ -6,16 +6,11 @@ import (
 	"math/bits"
 
 	"github.com/warmlog/warmlog/internal/base/crc"
+	"github.com/warmlog/warmlog/internal/files/framing"
 )
 
-// PropCRCSize is the size of a record's checksum at the end of the properties: the name, 0x01, ten digits, 0x02.
-const PropCRCSize = len(PropCRC) + 1 + propCRCDigits + 1
-
-const propCRCDigits = 10
-
-// BodyCRC returns the checksum of a body as records store it: CRC-32 (IEEE) with the top bit cleared. Source:
-// UtilAll.crc32.
-func BodyCRC(body []byte) uint32 { return crc.IEEE(body) & 0x7FFFFFFF }
+// propCRCDigits is the number of digits between the two separators of a record's checksum.
+const propCRCDigits = framing.PropCRCSize - len(PropCRC) - 2
 
 // Check compares the body with its checksum and, if the properties end with a checksum of the whole record, the record
 // with that. The error is [ErrLengths], [ErrBodyCRC] or [ErrPropCRC].
@@ -25,11 +20,11 @@ func (v *View) Check() error {
 		return ErrLengths
 	}
 	// RocketMQ writes 0 for no body, which is also the CRC-32 of nothing.
-	if BodyCRC(v.Body()) != v.BodyCRC() {
+	if framing.BodyCRC(v.Body()) != v.BodyCRC() {
 		return ErrBodyCRC
 	}
 	if sum, ok := Properties(v.raw[topicEnd+2:]).propCRC(); ok {
-		if crc.IEEE(v.raw[:len(v.raw)-PropCRCSize])&0x7FFFFFFF != sum {
+		if crc.IEEE(v.raw[:len(v.raw)-framing.PropCRCSize])&0x7FFFFFFF != sum {
 			return ErrPropCRC
 		}
 	}
@@ -78,10 +73,10 @@ func (e *misplacedError) Unwrap() error { return ErrMisplaced }
 // one or two bytes only, it counts as a corrupt checksum: propCRC then returns a value that no record has.
 func (p Properties) propCRC() (sum uint32, ok bool) {
 	const none, corrupt, most = 0, 0xFFFFFFFF, 0x7FFFFFFF
-	if len(p) < PropCRCSize {
+	if len(p) < framing.PropCRCSize {
 		return none, false
 	}
-	p = p[len(p)-PropCRCSize:]
+	p = p[len(p)-framing.PropCRCSize:]
 	wrong := nonzeroBytes(be.Uint64(p) ^ be.Uint64([]byte(PropCRC)))
 	if wrong > 2 { // the usual case
 		return none, false
@@ -89,11 +84,11 @@ func (p Properties) propCRC() (sum uint32, ok bool) {
 	if p[len(PropCRC)] != nameEnd {
 		wrong++
 	}
-	if p[PropCRCSize-1] != valueEnd {
+	if p[framing.PropCRCSize-1] != valueEnd {
 		wrong++
 	}
 	n := uint64(0)
-	digits := p[len(PropCRC)+1 : PropCRCSize-1]
+	digits := p[len(PropCRC)+1 : framing.PropCRCSize-1]
 	for i := len(digits) - 1; i >= 0; i-- {
 		if digits[i] < '0' || digits[i] > '9' {
 			wrong++
@@ -111,7 +106,7 @@ func (p Properties) propCRC() (sum uint32, ok bool) {
 
 // resemblesCRC reports whether propCRC finds a checksum, or a corrupt one.
 func (p Properties) resemblesCRC() (ok bool) {
-	if len(p) >= PropCRCSize {
+	if len(p) >= framing.PropCRCSize {
 		_, ok = p.propCRC()
 	}
 	return ok
@@ -125,7 +120,7 @@ func nonzeroBytes(word uint64) int {
 
 // putPropCRC writes the checksum of a complete record into the last PropCRCSize bytes of its properties.
 func putPropCRC(rec []byte) {
-	body := rec[:len(rec)-PropCRCSize]
+	body := rec[:len(rec)-framing.PropCRCSize]
 	tail := rec[len(body):]
 	sum := crc.IEEE(body) & 0x7FFFFFFF
 	n := copy(tail, PropCRC)
@@ -134,5 +129,5 @@ func putPropCRC(rec []byte) {
 		tail[n+1+i] = byte('0' + sum%10)
 		sum /= 10
 	}
-	tail[PropCRCSize-1] = valueEnd
+	tail[framing.PropCRCSize-1] = valueEnd
 }

@@ -58,7 +58,7 @@ func (e *bodyError) Is(target error) bool { return target == ErrCorrupt }
 func decoder(kind int32, body []byte, limit int64) (r io.Reader, done func(), err error) {
 	nothing := func() {}
 	switch kind {
-	case 0, SysFlagZlib: // 0: written by releases that know only zlib
+	case 0, SysFlagZlib: // 0: written by a client that knows only zlib
 		z, err := zlib.NewReader(bytes.NewReader(body))
 		if err != nil {
 			return nil, nil, &bodyError{err}

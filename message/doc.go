@@ -34,8 +34,8 @@
 //
 // Source: MessageExtEncoder, CommitLog and MessageDecoder of RocketMQ.
 //
-// The records of one atomic append are a batch. All but the last carry a mark, which batch.go defines. Package
-// commitlog keeps the high watermark out of a batch, and package dispatch does the same for scans of the log.
+// The records of one atomic append are a batch. All but the last carry a mark, which [View.BatchContinues] reads.
+// Readers of a log see all of a batch or nothing.
 //
 // # Views
 //

@@ -2,26 +2,10 @@ package message
 
 import (
 	"net/netip"
-	"strconv"
-	"strings"
-	"unicode/utf8"
 
 	"github.com/warmlog/warmlog/internal/base/javahash"
+	"github.com/warmlog/warmlog/internal/files/framing"
 )
-
-// JavaString decodes UTF-8 as Java does, which differs from Go in the number of U+FFFD for malformed bytes.
-func JavaString(b []byte) string {
-	if utf8.Valid(b) {
-		return string(b)
-	}
-	var sb strings.Builder
-	for len(b) > 0 {
-		r, n := javahash.Rune(b)
-		sb.WriteRune(r)
-		b = b[n:]
-	}
-	return sb.String()
-}
 
 // JavaHash returns String.hashCode of the string that Java decodes from UTF-8: h = 31·h + c over UTF-16 code units, in
 // 32 bits.
@@ -44,53 +28,29 @@ func putHost(dst []byte, h netip.AddrPort) (rest []byte) {
 	if addr.Is6() {
 		*(*[16]byte)(dst) = addr.As16()
 		be.PutUint32(dst[16:], uint32(h.Port()))
-		return dst[hostV6:]
+		return dst[framing.HostV6:]
 	}
 	var ip [4]byte
 	if addr.Is4() {
 		ip = addr.As4()
 	}
 	be.PutUint64(dst, uint64(be.Uint32(ip[:]))<<32|uint64(h.Port()))
-	return dst[hostV4:]
-}
-
-// HostString formats a host like InetSocketAddress.toString, which RocketMQ's tools print: "/127.0.0.1:10911",
-// "/[1050:0:0:0:5:600:300c:326b]:10911".
-func HostString(h netip.AddrPort) string {
-	var sb strings.Builder
-	sb.WriteByte('/')
-	if addr := h.Addr(); addr.Is4() || addr.Is4In6() {
-		// Java makes an Inet4Address of a mapped one.
-		sb.WriteString(addr.Unmap().String())
-	} else {
-		sb.WriteByte('[')
-		b := addr.As16()
-		for i := 0; i < len(b); i += 2 {
-			if i > 0 {
-				sb.WriteByte(':')
-			}
-			sb.WriteString(strconv.FormatUint(uint64(be.Uint16(b[i:])), 16))
-		}
-		sb.WriteByte(']')
-	}
-	sb.WriteByte(':')
-	sb.WriteString(strconv.Itoa(int(h.Port())))
-	return sb.String()
+	return dst[framing.HostV4:]
 }
 
 // ID returns the broker's message id: store host and physical offset in upper-case hex, 32 characters for an IPv4 store
 // host and 56 for an IPv6 one.
 func (v *View) ID() string {
 	// Copy the stored bytes: a corrupt port can have more than 16 bits.
-	var b [hostV6 + 8]byte
+	var b [framing.HostV6 + 8]byte
 	n := copy(b[:], v.storeHost())
-	n += copy(b[n:], v.raw[atPhysical:atPhysical+8])
+	n += copy(b[n:], v.raw[framing.AtPhysical:framing.AtPhysical+8])
 	return upperHex(b[:n])
 }
 
 // ID returns the message id of the record at a physical offset of a broker's log.
 func ID(host netip.AddrPort, offset int64) string {
-	var b [hostV6 + 8]byte
+	var b [framing.HostV6 + 8]byte
 	id := be.AppendUint64(b[:len(b)-len(putHost(b[:], host))], uint64(offset))
 	return upperHex(id)
 }
@@ -98,7 +58,7 @@ func ID(host netip.AddrPort, offset int64) string {
 // upperHex returns the text of an id.
 func upperHex(id []byte) string {
 	const digits = "0123456789ABCDEF"
-	text := make([]byte, 0, 2*(hostV6+8))
+	text := make([]byte, 0, 2*(framing.HostV6+8))
 	for _, c := range id {
 		text = append(text, digits[c>>4], digits[c&0xf])
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/headers"
 )
 
@@ -94,28 +95,28 @@ func AppendRecord(dst []byte, m *Message, storeHost netip.AddrPort, withCRC bool
 	if storeHost.Addr().Is6() {
 		sysFlag |= SysFlagStoreHostV6
 	}
-	magic := MagicV1
-	if len(m.Topic) > MaxTopicV1 {
-		magic = MagicV2
+	magic := framing.MagicV1
+	if len(m.Topic) > framing.MaxTopicV1 {
+		magic = framing.MagicV2
 	}
-	body := from + bodyAt(sysFlag)
+	body := from + framing.BodyAt(sysFlag)
 	dst = slices.Grow(dst, body-from+len(m.Body))[:body+len(m.Body)]
-	head := (*[atBornHost]byte)(dst[from:])
-	*head = [atBornHost]byte{} // the total size is set below, and the offsets by Stamp
-	be.PutUint32(head[atMagic:], magic)
-	be.PutUint32(head[atBodyCRC:], BodyCRC(m.Body))
-	be.PutUint32(head[atQueueID:], uint32(m.QueueID))
-	be.PutUint32(head[atFlag:], uint32(m.Flag))
-	be.PutUint32(head[atSysFlag:], uint32(sysFlag))
-	be.PutUint64(head[atBornTimestamp:], uint64(m.BornTimestamp))
-	rest := putHost(dst[from+atBornHost:], m.BornHost)
+	head := (*[framing.AtBornHost]byte)(dst[from:])
+	*head = [framing.AtBornHost]byte{} // the total size is set below, and the offsets by Stamp
+	be.PutUint32(head[framing.AtMagic:], magic)
+	be.PutUint32(head[framing.AtBodyCRC:], framing.BodyCRC(m.Body))
+	be.PutUint32(head[framing.AtQueueID:], uint32(m.QueueID))
+	be.PutUint32(head[framing.AtFlag:], uint32(m.Flag))
+	be.PutUint32(head[framing.AtSysFlag:], uint32(sysFlag))
+	be.PutUint64(head[framing.AtBornTimestamp:], uint64(m.BornTimestamp))
+	rest := putHost(dst[from+framing.AtBornHost:], m.BornHost)
 	be.PutUint64(rest, 0) // store time
 	last := (*[16]byte)(putHost(rest[8:], storeHost))
 	be.PutUint32(last[:], uint32(m.ReconsumeTimes))
-	be.PutUint64(last[4:], uint64(withoutMark(uint64(m.PreparedTransactionOffset))))
+	be.PutUint64(last[4:], uint64(framing.WithoutMark(uint64(m.PreparedTransactionOffset))))
 	be.PutUint32(last[12:], uint32(len(m.Body)))
 	copy(dst[body:], m.Body)
-	if magic == MagicV2 {
+	if magic == framing.MagicV2 {
 		dst = be.AppendUint16(dst, uint16(len(m.Topic)))
 	} else {
 		dst = append(dst, byte(len(m.Topic)))
@@ -141,7 +142,7 @@ func AppendRecord(dst []byte, m *Message, storeHost netip.AddrPort, withCRC bool
 		dst = appendHeaders(dst, m.Headers)
 	}
 	if withCRC {
-		var tail [PropCRCSize]byte
+		var tail [framing.PropCRCSize]byte
 		dst = append(dst, tail[:]...)
 	} else if Properties(dst[props+2:]).resemblesCRC() {
 		dst = dst[:len(dst)-1] // with the optional last separator, View.Check would report a corrupt checksum
@@ -153,19 +154,13 @@ func AppendRecord(dst []byte, m *Message, storeHost netip.AddrPort, withCRC bool
 
 // Stamp completes a record of [AppendRecord], which had the same withCRC.
 func Stamp(rec []byte, queueOffset, physicalOffset, storeTimestamp int64, withCRC bool) {
-	be.PutUint64(rec[atQueueOffset:], uint64(queueOffset))
-	be.PutUint64(rec[atPhysical:], uint64(physicalOffset))
-	born := bornHostSize(int32(be.Uint32(rec[atSysFlag:])))
-	be.PutUint64(rec[atBornHost+born:], uint64(storeTimestamp))
+	be.PutUint64(rec[framing.AtQueueOffset:], uint64(queueOffset))
+	be.PutUint64(rec[framing.AtPhysical:], uint64(physicalOffset))
+	born := framing.BornHostSize(int32(be.Uint32(rec[framing.AtSysFlag:])))
+	be.PutUint64(rec[framing.AtBornHost+born:], uint64(storeTimestamp))
 	if withCRC {
 		putPropCRC(rec)
 	}
-}
-
-// PutBlank writes the header of a blank that fills the remaining bytes of a segment.
-func PutBlank(dst []byte, left int32) {
-	be.PutUint32(dst, uint32(left))
-	be.PutUint32(dst[atMagic:], MagicBlank)
 }
 
 // ErrInvalid is the class of all errors of [Message.Validate]. Use errors.Is.
@@ -251,7 +246,7 @@ func (m *Message) Validate(withCRC bool) error {
 		}
 	}
 	if withCRC {
-		props += PropCRCSize
+		props += framing.PropCRCSize
 	}
 	if len(m.Headers) > 0 {
 		size := len(headers.Property) + headers.Size(m.Headers) + 2
@@ -261,7 +256,7 @@ func (m *Message) Validate(withCRC bool) error {
 	} else if props > MaxProperties {
 		fault("properties take %d bytes, limit %d", props, MaxProperties)
 	}
-	if int64(len(m.Body)) > math.MaxInt32-HeaderSize-2-MaxTopic-2-MaxProperties {
+	if int64(len(m.Body)) > math.MaxInt32-framing.HeaderSize-2-MaxTopic-2-MaxProperties {
 		fault("body has %d bytes", len(m.Body))
 	}
 	if faults == nil {

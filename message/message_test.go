@@ -15,6 +15,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warmlog/warmlog/internal/base/javatext"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/message"
 	"pgregory.net/rapid"
@@ -185,8 +187,8 @@ func TestDecodeCorruption(t *testing.T) {
 }
 
 func smallest(sysFlag byte) []byte {
-	b := make([]byte, message.MinSize)
-	copy(b, []byte{0, 0, 0, message.MinSize, 0xDA, 0xA3, 0x20, 0xA7})
+	b := make([]byte, framing.MinSize)
+	copy(b, []byte{0, 0, 0, framing.MinSize, 0xDA, 0xA3, 0x20, 0xA7})
 	b[39] = sysFlag
 	return b
 }
@@ -309,7 +311,7 @@ func TestTagCode(t *testing.T) {
 		"退款":                 1170238,
 		"😀":                  1772899,
 	} {
-		if got := message.TagCode([]byte(tag)); got != want {
+		if got := int64(message.JavaHash([]byte(tag))); got != want {
 			t.Errorf("%q: %d, want %d", tag, got, want)
 		}
 	}
@@ -332,7 +334,7 @@ func TestJavaHash(t *testing.T) {
 		if got := message.JavaHash(b); got != want {
 			t.Errorf("%x: %d, want %d", b, got, want)
 		}
-		if text := message.JavaString(b); message.JavaHash([]byte(text)) != want {
+		if text := javatext.Decode(b); message.JavaHash([]byte(text)) != want {
 			t.Errorf("%x: %q has another hash", b, text)
 		}
 	}
@@ -361,21 +363,6 @@ func TestTagCodeOfDelayed(t *testing.T) {
 		v, _ := message.Decode(message.AppendRecord(nil, m, netip.AddrPort{}, false))
 		if got := v.TagCode(); got != 2598919 {
 			t.Errorf("level %q: %d", level, got)
-		}
-	}
-}
-
-func TestHostString(t *testing.T) {
-	for host, want := range map[string]string{
-		"127.0.0.1:54321":                   "/127.0.0.1:54321",
-		"[::1]:10911":                       "/[0:0:0:0:0:0:0:1]:10911",
-		"[1050::5:600:300c:326b]:10911":     "/[1050:0:0:0:5:600:300c:326b]:10911",
-		"[::ffff:10.1.2.3]:1":               "/10.1.2.3:1",
-		"[2001:db8:0:1234:abcd::ff]:65535":  "/[2001:db8:0:1234:abcd:0:0:ff]:65535",
-		"[fe80:0:0:0:204:61ff:fe9d:f156]:0": "/[fe80:0:0:0:204:61ff:fe9d:f156]:0",
-	} {
-		if got := message.HostString(netip.MustParseAddrPort(host)); got != want {
-			t.Errorf("%s: %s, want %s", host, got, want)
 		}
 	}
 }

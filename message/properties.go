@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"iter"
 	"strings"
+
+	"github.com/warmlog/warmlog/internal/base/javatext"
 )
 
 const (
@@ -77,11 +79,11 @@ func (p Properties) Get(name string) (value []byte) {
 	return value
 }
 
-// Map returns all pairs as strings: see [JavaString].
+// Map returns all pairs as strings, with U+FFFD for malformed UTF-8 as in Java.
 func (p Properties) Map() map[string]string {
 	m := make(map[string]string)
 	for name, value := range p.All() {
-		m[JavaString(name)] = JavaString(value)
+		m[javatext.Decode(name)] = javatext.Decode(value)
 	}
 	return m
 }

@@ -24,10 +24,7 @@ var delayLevels = [...]time.Duration{
 // DelayLevels returns RocketMQ's default delays of levels 1 to 18: 1 second to 2 hours.
 func DelayLevels() []time.Duration { return slices.Clone(delayLevels[:]) }
 
-// TagCode returns the tag code of a tag: its Java hash, sign-extended; 0 for no tag.
-func TagCode(tag []byte) int64 { return int64(JavaHash(tag)) }
-
-// TagCode returns the tag code of the record's queue entry: that of its tag or, for a delayed message in
+// TagCode returns the tag code of the record's queue entry: the [JavaHash] of its tag or, for a delayed message in
 // [ScheduleTopic], the time of delivery by the default delay levels. Source: CommitLog.checkMessageAndReturnSize.
 func (v *View) TagCode() int64 {
 	properties := v.Properties()
@@ -37,7 +34,7 @@ func (v *View) TagCode() int64 {
 	if due, ok := v.Due(delayLevels[:]); ok {
 		return due
 	}
-	return TagCode(properties.Get(PropTags))
+	return int64(JavaHash(properties.Get(PropTags)))
 }
 
 // Due returns the time of delivery of a delayed message in [ScheduleTopic], ms since 1970; false for other records.

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/binary"
 	"net/netip"
+
+	"github.com/warmlog/warmlog/internal/files/framing"
 )
 
 var be = binary.BigEndian
@@ -26,26 +28,20 @@ var be = binary.BigEndian
 // later, so accessors check the lengths that they use again. If these exceed the record, they return nil, 0 or an
 // invalid address.
 type View struct {
-	raw []byte // at least MinSize bytes
-}
-
-// Size returns the total size and the magic number at the beginning of a record or blank. b has at least [BlankSize]
-// bytes.
-func Size(b []byte) (size int32, magic uint32) {
-	return int32(be.Uint32(b)), be.Uint32(b[atMagic:])
+	raw []byte // at least framing.MinSize bytes
 }
 
 // Decode returns a view of the record at the beginning of b. It checks the magic number and all lengths, but neither
 // the checksums ([View.Check]) nor the physical offset ([View.At]). It copies and allocates nothing.
 func Decode(b []byte) (View, error) {
-	if len(b) < BlankSize {
+	if len(b) < framing.BlankSize {
 		return View{}, ErrTruncated
 	}
-	size, magic := Size(b)
+	size, magic := framing.Size(b)
 	switch {
-	case magic != MagicV1 && magic != MagicV2:
+	case magic != framing.MagicV1 && magic != framing.MagicV2:
 		return View{}, ErrMagic
-	case size < MinSize:
+	case size < framing.MinSize:
 		return View{}, ErrSize
 	case int(size) > len(b):
 		return View{}, ErrTruncated
@@ -68,41 +64,41 @@ func (v *View) Size() int32 { return int32(len(v.raw)) }
 
 // Version returns 1 or 2.
 func (v *View) Version() int {
-	if be.Uint32(v.raw[atMagic:]) == MagicV2 {
+	if be.Uint32(v.raw[framing.AtMagic:]) == framing.MagicV2 {
 		return 2
 	}
 	return 1
 }
 
 // BodyCRC returns the stored checksum of the body.
-func (v *View) BodyCRC() uint32 { return be.Uint32(v.raw[atBodyCRC:]) }
+func (v *View) BodyCRC() uint32 { return be.Uint32(v.raw[framing.AtBodyCRC:]) }
 
 // QueueID returns the number of the queue within the topic.
-func (v *View) QueueID() int32 { return int32(be.Uint32(v.raw[atQueueID:])) }
+func (v *View) QueueID() int32 { return int32(be.Uint32(v.raw[framing.AtQueueID:])) }
 
 // Flag returns the flag of the application.
-func (v *View) Flag() int32 { return int32(be.Uint32(v.raw[atFlag:])) }
+func (v *View) Flag() int32 { return int32(be.Uint32(v.raw[framing.AtFlag:])) }
 
 // QueueOffset returns the offset of the message in its queue.
-func (v *View) QueueOffset() int64 { return int64(be.Uint64(v.raw[atQueueOffset:])) }
+func (v *View) QueueOffset() int64 { return int64(be.Uint64(v.raw[framing.AtQueueOffset:])) }
 
 // PhysicalOffset returns the offset in the commit log that is stored in the record.
-func (v *View) PhysicalOffset() int64 { return int64(be.Uint64(v.raw[atPhysical:])) }
+func (v *View) PhysicalOffset() int64 { return int64(be.Uint64(v.raw[framing.AtPhysical:])) }
 
 // SysFlag returns the system flags.
-func (v *View) SysFlag() int32 { return int32(be.Uint32(v.raw[atSysFlag:])) }
+func (v *View) SysFlag() int32 { return int32(be.Uint32(v.raw[framing.AtSysFlag:])) }
 
 // BornTimestamp returns the time of the producer in ms since 1970.
-func (v *View) BornTimestamp() int64 { return int64(be.Uint64(v.raw[atBornTimestamp:])) }
+func (v *View) BornTimestamp() int64 { return int64(be.Uint64(v.raw[framing.AtBornTimestamp:])) }
 
 // StoreTimestamp returns the time of the append in ms since 1970.
 func (v *View) StoreTimestamp() int64 {
-	return int64(be.Uint64(v.raw[atBornHost+bornHostSize(v.SysFlag()):]))
+	return int64(be.Uint64(v.raw[framing.AtBornHost+framing.BornHostSize(v.SysFlag()):]))
 }
 
 // BornHost returns the address of the producer.
 func (v *View) BornHost() netip.AddrPort {
-	return hostOf(v.raw[atBornHost : atBornHost+bornHostSize(v.SysFlag())])
+	return hostOf(v.raw[framing.AtBornHost : framing.AtBornHost+framing.BornHostSize(v.SysFlag())])
 }
 
 // StoreHost returns the address of the broker that stored the message.
@@ -110,7 +106,7 @@ func (v *View) StoreHost() netip.AddrPort { return hostOf(v.storeHost()) }
 
 func (v *View) storeHost() []byte {
 	flag := v.SysFlag()
-	from, to := atBornHost+bornHostSize(flag)+8, bodyAt(flag)-16
+	from, to := framing.AtBornHost+framing.BornHostSize(flag)+8, framing.BodyAt(flag)-16
 	if to > len(v.raw) {
 		return nil
 	}
@@ -119,23 +115,20 @@ func (v *View) storeHost() []byte {
 
 // ReconsumeTimes returns the number of times that consumers have sent the message back.
 func (v *View) ReconsumeTimes() int32 {
-	at := bodyAt(v.SysFlag()) - 16
+	at := framing.BodyAt(v.SysFlag()) - 16
 	if at+4 > len(v.raw) {
 		return 0
 	}
 	return int32(be.Uint32(v.raw[at:]))
 }
 
-// SetReconsumeTimes changes that field in a copy of a record. It does not update the checksum in [PropCRC].
-func SetReconsumeTimes(rec []byte, n int32) {
-	if v, err := Decode(rec); err == nil {
-		be.PutUint32(rec[bodyAt(v.SysFlag())-16:], uint32(n))
-	}
-}
-
 // PreparedTransactionOffset returns the physical offset of the prepared message of a committed transaction.
 // The mark of a batch, which shares the field, is no part of it: see [View.BatchContinues].
-func (v *View) PreparedTransactionOffset() int64 { return withoutMark(v.preparedField()) }
+func (v *View) PreparedTransactionOffset() int64 { return framing.PreparedOffset(v.raw) }
+
+// BatchContinues reports whether the next record of the log belongs to the same batch. It is false for the last record
+// of a batch, and for a message that was appended alone.
+func (v *View) BatchContinues() bool { return framing.BatchContinues(v.raw) }
 
 // Body returns the stored body, which may be compressed: see [View.DecodedBody].
 //
@@ -196,10 +189,10 @@ func (v *View) body() (from, to int, ok bool) {
 // bodyOf returns the position of the body. to exceeds a record whose lengths are wrong. Each check of a record calls
 // it, so it must stay small enough to be inlined.
 func bodyOf(raw []byte) (from, to int) {
-	from = minHeader
+	from = framing.MinHeader
 	// With a branch, the load of the length need not wait for that of the flags.
-	if flag := int32(raw[atSysFlag+3]); flag&(SysFlagBornHostV6|SysFlagStoreHostV6) != 0 {
-		if from = bodyAt(flag); from > len(raw) {
+	if flag := int32(raw[framing.AtSysFlag+3]); flag&(SysFlagBornHostV6|SysFlagStoreHostV6) != 0 {
+		if from = framing.BodyAt(flag); from > len(raw) {
 			return from, from
 		}
 	}
@@ -213,10 +206,10 @@ func (v *View) topic() (from, to int, ok bool) {
 		return 0, 0, false
 	}
 	from, n := at+1, int(raw[at])
-	if n > MaxTopicV1 { // the lengths are signed in Java: a record with a longer topic cannot be written
+	if n > framing.MaxTopicV1 { // the lengths are signed in Java: a record with a longer topic cannot be written
 		return 0, 0, false
 	}
-	if be.Uint32(raw[atMagic:]) == MagicV2 {
+	if be.Uint32(raw[framing.AtMagic:]) == framing.MagicV2 {
 		from, n = at+2, n<<8|int(raw[at+1])
 	}
 	if n > len(raw)-from {
@@ -238,30 +231,7 @@ func endsWithProperties(raw []byte, at int) bool {
 	return uint(n) <= MaxProperties && int(be.Uint16(raw[at:])) == n
 }
 
-// PlausibleHead reports whether the first [HeaderSize] bytes of a record match its total size and physical offset. The
-// caller checks this before it allocates that size.
-func PlausibleHead(head []byte, pos int64) bool {
-	const maxAfterBody = 2 + 0x7FFF + 2 + MaxProperties
-	body := bodyAt(int32(be.Uint32(head[atSysFlag:])))
-	after := int64(int32(be.Uint32(head))) - int64(body) - int64(int32(be.Uint32(head[body-4:])))
-	return int64(be.Uint64(head[atPhysical:])) == pos && after > 0 && after <= maxAfterBody
-}
-
-// Head is the first 40 bytes of a record, which suffice to compare it with a queue entry.
-type Head [atSysFlag + 4]byte
-
-// Names reports whether the record is message off of a queue and matches the queue entry. entry has the first
-// 12 bytes of the queue entry: physical offset and size.
-func (h *Head) Names(entry *[12]byte, queueID int32, off int64) bool {
-	// A pull calls this for each record, so it must stay small enough to be inlined.
-	magic := be.Uint32(h[atMagic:])
-	return [8]byte(h[atPhysical:]) == [8]byte(entry[:]) && [4]byte(h[:]) == [4]byte(entry[8:]) &&
-		be.Uint64(h[atQueueOffset:]) == uint64(off) && be.Uint32(h[atQueueID:]) == uint32(queueID) &&
-		h[atSysFlag+3]&byte(SysFlagPrepared) == 0 && // such a record has no entry
-		(magic == MagicV1 || magic == MagicV2)
-}
-
-// ViewOf returns a view of a record of at least MinSize bytes without any check: the caller has compared its [Head].
+// ViewOf returns a view of a whole record without any check, for bytes that the caller has encoded or checked itself.
 func ViewOf(rec []byte) View { return View{rec} }
 
 // Whole reports whether the record is complete. In a truncated file the rest of the last page reads as zeros,

@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/warmlog/warmlog/internal/base/javatext"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -20,7 +21,7 @@ func TestJavaHashOfAnyBytes(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		text := []byte(strings.Join(rapid.SliceOf(parts).Draw(t, "parts"), ""))
 		want := int32(0)
-		for _, unit := range utf16.Encode([]rune(message.JavaString(text))) {
+		for _, unit := range utf16.Encode([]rune(javatext.Decode(text))) {
 			want = 31*want + int32(unit)
 		}
 		if got := message.JavaHash(text); got != want {

@@ -13,13 +13,14 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 )
 
 // errObstacle is the corruption of a path that stops appends when the log reaches it.
-var errObstacle = message.NewKind("not-a-segment", "it has the name of a future segment, and will stop appends")
+var errObstacle = kinds.New("not-a-segment", "it has the name of a future segment, and will stop appends")
 
 // obstacle is a path after the end of the log that has the name of a segment, and other content.
 type obstacle struct {
@@ -61,7 +62,7 @@ func findObstacles(s *warmlog.Store) ([]obstacle, error) {
 }
 
 // errNoDirectory is the corruption of a path that keeps a queue from its files.
-var errNoDirectory = message.NewKind("not-a-directory", "it has the name of a topic or queue, but is no directory")
+var errNoDirectory = kinds.New("not-a-directory", "it has the name of a topic or queue, but is no directory")
 
 // findQueueObstacles lists what stands in the place of the directory of a queue or its topic.
 func findQueueObstacles(s *warmlog.Store) []*message.CorruptionError {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
@@ -206,7 +207,7 @@ func (v *verifier) skip(from, to int64, isCorrupt bool) {
 		return // the blank at the end of a segment
 	}
 	v.gaps = append(v.gaps, [2]int64{from, to})
-	v.unplaced += (to - from) / message.MinSize
+	v.unplaced += (to - from) / framing.MinSize
 	v.index.Gap(from, to)
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
@@ -19,7 +20,7 @@ import (
 )
 
 // ErrMisnumbered is the corruption of a record whose queue offset does not continue its queue.
-var ErrMisnumbered = message.NewKind("misnumbered", "the queue offset in the record does not continue its queue")
+var ErrMisnumbered = kinds.New("misnumbered", "the queue offset in the record does not continue its queue")
 
 // queueCheck compares the files of one queue with the log.
 type queueCheck struct {

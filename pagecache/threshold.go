@@ -6,17 +6,12 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
-	"time"
 )
 
 const (
 	// DefaultRatio is RocketMQ's accessMessageInMemoryMaxRatio, in percent.
 	DefaultRatio = 40
 	maxRatio     = 95
-
-	// RefreshInterval is the recommended interval between calls of [Threshold.Refresh]: operators change limits at run
-	// time.
-	RefreshInterval = 10 * time.Second
 )
 
 // ThresholdOptions configure a [Threshold]. The zero value is RocketMQ's default.
@@ -72,7 +67,8 @@ func (t *Threshold) Bytes() int64 { return t.bytes.Load() }
 // Memory returns the last successful reading.
 func (t *Threshold) Memory() Memory { return *t.memory.Load() }
 
-// Refresh reads the memory limit again. After an error the threshold stays as it was.
+// Refresh reads the memory limit again, because operators change limits at run time. After an error the threshold stays
+// as it was.
 func (t *Threshold) Refresh() error {
 	m, err := ReadMemory()
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
-	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
@@ -273,7 +273,8 @@ func (c *copier) append(ctx context.Context, off int64, b []byte) error {
 	if off != c.next {
 		return fmt.Errorf("%w: received bytes for %d, the log continues at %d", commitlog.ErrDiscontinuous, off, c.next)
 	}
-	if n := commitlog.LongBlank(off, b, c.n.store.SegmentSize()); n > 0 && len(b) == message.BlankSize && len(c.partial) == 0 {
+	isHead := len(b) == framing.BlankSize && len(c.partial) == 0
+	if n := commitlog.LongBlank(off, b, c.n.store.SegmentSize()); n > 0 && isHead {
 		c.next += n
 		return c.writeOrFree(ctx, off, b)
 	}

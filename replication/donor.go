@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/files/corrupt"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/store/repair"
-	"github.com/warmlog/warmlog/message"
 )
 
 // fetch is the content of a frame of kind kindFetch. Offsets are physical.
@@ -255,8 +255,8 @@ func (d *donor) window(ctx context.Context, from, to int64) ([]byte, error) {
 		if err != nil || len(b) == 0 {
 			return all, err
 		}
-		if at == from && len(b) >= message.HeaderSize && message.PlausibleHead(b, from) {
-			size, _ := message.Size(b)
+		if at == from && len(b) >= framing.HeaderSize && framing.PlausibleHead(b, from) {
+			size, _ := framing.Size(b)
 			end = min(to, end+int64(max(size, 0)))
 		}
 		all = append(all, b...)

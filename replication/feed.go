@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/files/commitlog"
-	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/internal/files/framing"
 )
 
 // feed sends a log over a connection, in blocks.
@@ -56,8 +56,8 @@ func (f *feed) read(ctx context.Context, to int64) ([]byte, error) {
 	f.mayTrust = whole == n || f.isCutAtRecord(b[:n], whole, to)
 	if whole > 1 {
 		n = whole
-	} else if whole == 0 && n >= message.BlankSize {
-		size, _ := message.Size(b)
+	} else if whole == 0 && n >= framing.BlankSize {
+		size, _ := framing.Size(b)
 		f.rest = int64(size) - int64(n)
 	}
 	return f.buf[:f.head+n], f.rate.wait(ctx, n)
@@ -67,14 +67,14 @@ func (f *feed) read(ctx context.Context, to int64) ([]byte, error) {
 // ends at or below a physical offset.
 func (f *feed) isCutAtRecord(block []byte, whole int, to int64) bool {
 	off, b, segmentSize := f.next+int64(whole), block[whole:], f.n.store.SegmentSize()
-	if len(b) < message.BlankSize { // whole is one byte too large after an invalid head
+	if len(b) < framing.BlankSize { // whole is one byte too large after an invalid head
 		return whole > 0 && commitlog.CompleteRaw(f.next, block[:whole], segmentSize) == whole
 	}
 	if commitlog.CompleteRaw(off, b, segmentSize) != 0 {
 		return false
 	}
-	size, magic := message.Size(b)
-	isPlausible := magic == message.MagicBlank || len(b) < message.HeaderSize || message.PlausibleHead(b, off)
+	size, magic := framing.Size(b)
+	isPlausible := magic == framing.MagicBlank || len(b) < framing.HeaderSize || framing.PlausibleHead(b, off)
 	return isPlausible && off+int64(size) <= to
 }
 
@@ -119,7 +119,7 @@ func (f *feed) block(ctx context.Context, to int64, ends commitlog.Ends) error {
 	f.mayTrust = true
 	omitted := int64(0)
 	if n := commitlog.LongBlank(f.next, b[f.head:], f.n.store.SegmentSize()); n > 0 && !within {
-		b, omitted, f.rest = b[:f.head+message.BlankSize], n-message.BlankSize, 0
+		b, omitted, f.rest = b[:f.head+framing.BlankSize], n-framing.BlankSize, 0
 	}
 	logHead{f.next, ends.Visible, clock()}.put(b[headSize:])
 	return f.send(seal(b, kindLog), omitted)

@@ -11,9 +11,9 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
-	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
@@ -244,7 +244,7 @@ func TestSlaveShowsWhatTheWatermarkOfEachFrameAllows(t *testing.T) {
 		discardFrames(l)
 		storetest.Must(t, l.sendJSON(kindWelcome, ofMaster(welcome{StartOver: true})))
 		for off, end := int64(0), int64(len(log)); off < end; {
-			size, _ := message.Size(log[off:])
+			size, _ := framing.Size(log[off:])
 			next, visible := off+int64(size), off
 			if off == 0 {
 				visible = end

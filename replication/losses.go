@@ -13,10 +13,10 @@ import (
 
 	"github.com/warmlog/warmlog/internal/base/fault"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/segments"
 	"github.com/warmlog/warmlog/internal/store/work"
-	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
@@ -42,7 +42,7 @@ type lossNote struct {
 	IsHistory bool `json:"history,omitempty"`
 }
 
-var errLossNote = message.NewKind("bad-loss-note", "the note of lost messages cannot be read")
+var errLossNote = kinds.New("bad-loss-note", "the note of lost messages cannot be read")
 
 // loss is a note on disk.
 type loss struct {

@@ -9,6 +9,7 @@ import (
 	"math"
 
 	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication/internal/core"
@@ -87,9 +88,9 @@ func (n *Node) appendRocketMQ(ctx context.Context, s *rocketStream) error {
 	whole := commitlog.CompleteRaw(begin, s.log, size)
 	if blank := commitlog.LongBlank(begin, s.log, size); blank > 0 {
 		have := min(int64(len(s.log)), blank-s.omitted)
-		s.log, s.omitted = append(s.log[:message.BlankSize], s.log[have:]...), s.omitted+have-message.BlankSize
+		s.log, s.omitted = append(s.log[:framing.BlankSize], s.log[have:]...), s.omitted+have-framing.BlankSize
 		if whole = 0; s.in.next >= begin+blank {
-			whole = message.BlankSize
+			whole = framing.BlankSize
 		}
 	}
 	if whole == 0 {

@@ -8,11 +8,11 @@ import (
 	"sync/atomic"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/parts"
-	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
@@ -37,7 +37,7 @@ type savedState struct {
 	Witness string `json:"witness,omitempty"`
 }
 
-var errState = message.NewKind("bad-replication", "the state of replication cannot be read")
+var errState = kinds.New("bad-replication", "the state of replication cannot be read")
 
 func (f *stateFile) file() layout.Sealed {
 	return layout.Sealed{Path: f.paths.Replication(), Name: "state", Kind: errState}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/schollz/progressbar/v3"
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/base/javatext"
 	"github.com/warmlog/warmlog/message"
 	"golang.org/x/term"
 )
@@ -49,17 +50,18 @@ type messageJSON struct {
 func messageLine(v *message.View, body bodyFlags) *messageJSON {
 	sum := sha256.Sum256(v.Body())
 	m := &messageJSON{
-		Topic: message.JavaString(v.Topic()), Queue: v.QueueID(), QueueOffset: v.QueueOffset(), PhysicalOffset: v.PhysicalOffset(),
-		Size: v.Size(), Flag: v.Flag(), SysFlag: v.SysFlag(), BornTimestamp: v.BornTimestamp(), StoreTimestamp: v.StoreTimestamp(),
-		BornHost: message.HostString(v.BornHost()), StoreHost: message.HostString(v.StoreHost()),
+		Topic: javatext.Decode(v.Topic()), Queue: v.QueueID(), QueueOffset: v.QueueOffset(),
+		PhysicalOffset: v.PhysicalOffset(),
+		Size:           v.Size(), Flag: v.Flag(), SysFlag: v.SysFlag(), BornTimestamp: v.BornTimestamp(), StoreTimestamp: v.StoreTimestamp(),
+		BornHost: javatext.Host(v.BornHost()), StoreHost: javatext.Host(v.StoreHost()),
 		BodyCRC: v.BodyCRC(), BodyLen: len(v.Body()), BodySHA256: hex.EncodeToString(sum[:]), MsgID: v.ID(), Properties: v.Properties().Map(),
 		ReconsumeTimes: v.ReconsumeTimes(),
 	}
 	if tags := v.Tags(); tags != nil {
-		m.Tags = new(message.JavaString(tags))
+		m.Tags = new(javatext.Decode(tags))
 	}
 	if keys := v.Keys(); keys != nil {
-		m.Keys = new(message.JavaString(keys))
+		m.Keys = new(javatext.Decode(keys))
 	}
 	showHeaders(m, v)
 	body.show(m, v)

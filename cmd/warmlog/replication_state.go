@@ -4,9 +4,9 @@ import (
 	"errors"
 	"io/fs"
 
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/positions"
-	"github.com/warmlog/warmlog/message"
 )
 
 // replicationState is what the commands for a stopped store need of State in replication/internal/core.
@@ -21,7 +21,7 @@ type replicationState struct {
 	} `json:"policy"`
 }
 
-var errReplicationState = message.NewKind("bad-replication", "the state of replication cannot be read")
+var errReplicationState = kinds.New("bad-replication", "the state of replication cannot be read")
 
 // readReplication returns the saved state of replication, which is empty if no node has used the store.
 func readReplication(dir string) (state replicationState, err error) {

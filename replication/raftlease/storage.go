@@ -12,8 +12,8 @@ import (
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/message"
 )
 
 // saved is all that a voter stores. It has a few KiB, so each change writes all of it. Its maps and slices are
@@ -29,7 +29,7 @@ type saved struct {
 	raftState
 }
 
-var errState = message.NewKind("bad-voter", "the state of the voter cannot be read")
+var errState = kinds.New("bad-voter", "the state of the voter cannot be read")
 
 // storage owns the directory of a voter. It is laid out like a store, so that it can have the lock and the witness of
 // one.

@@ -13,10 +13,10 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
-	"github.com/warmlog/warmlog/message"
 )
 
 // tailConsumer is a consumer at the end of a queue.
@@ -258,8 +258,8 @@ func TestFollowARoll(t *testing.T) {
 				s.Flush()
 				poll("full", s.Next("orders", 0))
 				path, at := s.Segment(s.Pos())
-				blank := make([]byte, message.BlankSize)
-				message.PutBlank(blank, int32(left))
+				blank := make([]byte, framing.BlankSize)
+				framing.PutBlank(blank, int32(left))
 				for k := range blank {
 					storetest.WriteAt(t, path, at, blank[:k])
 					poll("half a blank", s.Next("orders", 0))

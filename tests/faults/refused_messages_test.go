@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
@@ -128,7 +129,7 @@ func sameInBatches(t *testing.T, s *warmlog.Store, next int64, crc bool) {
 			must(t, err)
 			pa, pb := a.Properties(), b.Properties()
 			if crc { // the checksum covers the offset
-				pa, pb = pa[:len(pa)-message.PropCRCSize], pb[:len(pb)-message.PropCRCSize]
+				pa, pb = pa[:len(pa)-framing.PropCRCSize], pb[:len(pb)-framing.PropCRCSize]
 			}
 			if !bytes.Equal(a.Body(), b.Body()) || !bytes.Equal(pa, pb) || a.TagCode() != b.TagCode() || a.BodyCRC() != b.BodyCRC() || a.Size() != b.Size() {
 				t.Fatalf("member %d of %d differs from the same message alone", i, n)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/offline"
@@ -130,7 +131,7 @@ func TestBlanksOfAnyLengthEndSegment(t *testing.T) {
 					s.Blank()
 					if stale { // valid records, if the blank did not cover them
 						s.Flush()
-						at := blank + message.BlankSize
+						at := blank + framing.BlankSize
 						for n := int64(0); at < blank+left; n++ {
 							rec := s.Encode(storetest.Message("orders", 0, 500+n, 10), 500+n, at, 1700000000000)
 							if at+int64(len(rec)) > blank+left {
@@ -180,8 +181,8 @@ func TestBlankOfWrongLengthIsCorruption(t *testing.T) {
 			end := s.Pos()
 			leave(s)
 			path, at := s.Segment(end)
-			b := make([]byte, message.BlankSize)
-			message.PutBlank(b, length(int32(1<<14-at)))
+			b := make([]byte, framing.BlankSize)
+			framing.PutBlank(b, length(int32(1<<14-at)))
 			storetest.WriteAt(t, path, at, b)
 			store := storetest.Open(t, s.Dir(), warmlog.Options{})
 			storetest.Holds(t, store, s.All)
@@ -194,7 +195,7 @@ func TestBlankOfWrongLengthIsCorruption(t *testing.T) {
 			leave(s)
 			victim := 10
 			path, at = s.Segment(s.All[victim].Offset)
-			message.PutBlank(b, length(int32(1<<14-at)))
+			framing.PutBlank(b, length(int32(1<<14-at)))
 			storetest.WriteAt(t, path, at, b)
 			store = storetest.Open(t, s.Dir(), warmlog.Options{})
 			if d := store.Corruptions(); len(d) != 1 || !isCorruptionAt(d[0], path, at) || !errors.Is(d[0], commitlog.ErrBlank) {
@@ -220,7 +221,7 @@ func TestBlankOfWrongLengthIsCorruption(t *testing.T) {
 			s.Fill("orders", 2, 1<<14+6000)
 			leave(s)
 			path, at = s.Segment(blank)
-			message.PutBlank(b, length(50))
+			framing.PutBlank(b, length(50))
 			storetest.WriteAt(t, path, at, b)
 			store = storetest.Open(t, s.Dir(), warmlog.Options{})
 			if d := store.Corruptions(); length(50) != 50 && (len(d) != 1 || !isCorruptionAt(d[0], path, at)) {

@@ -17,6 +17,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/base/javatext"
 	"github.com/warmlog/warmlog/internal/testing/fixtures"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -101,7 +102,7 @@ func text(b []byte) *string {
 	if b == nil {
 		return nil
 	}
-	s := message.JavaString(b)
+	s := javatext.Decode(b)
 	return &s
 }
 
@@ -116,7 +117,7 @@ func asManifest(v *message.View) fixtures.Message {
 	return fixtures.Message{
 		Topic: string(v.Topic()), Queue: v.QueueID(), QueueOffset: v.QueueOffset(), PhysicalOffset: v.PhysicalOffset(), Size: v.Size(),
 		Flag: v.Flag(), SysFlag: v.SysFlag(), BornTimestamp: v.BornTimestamp(), StoreTimestamp: v.StoreTimestamp(),
-		BornHost: message.HostString(v.BornHost()), StoreHost: message.HostString(v.StoreHost()), BodyCRC: int64(v.BodyCRC()),
+		BornHost: javatext.Host(v.BornHost()), StoreHost: javatext.Host(v.StoreHost()), BodyCRC: int64(v.BodyCRC()),
 		BodyLen: len(v.Body()), BodySHA256: hex.EncodeToString(sum[:]), Tags: text(v.Property("TAGS")), Keys: text(v.Property("KEYS")),
 		MsgID: v.ID(), Properties: "{" + strings.Join(pairs, ", ") + "}",
 	}

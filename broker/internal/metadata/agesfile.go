@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/catalog"
@@ -34,7 +35,7 @@ type agesFiles struct {
 	text  string           // of the copy; empty: unknown
 }
 
-var errAgesFile = message.NewKind("bad-ages", "the copy of the ages of topics cannot be read")
+var errAgesFile = kinds.New("bad-ages", "the copy of the ages of topics cannot be read")
 
 func (t *Tables) agesCopy() layout.Sealed {
 	return layout.Sealed{Path: filepath.Join(t.o.Dir, "warmlog", "ages"), Name: "topics", Kind: errAgesFile}

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/node/workqueue"
-	"github.com/warmlog/warmlog/message"
 )
 
 // propHandle is the property in which clients keep the receipt handle. Source: MessageConst.
@@ -59,7 +59,7 @@ func (r *Result) add(batch *workqueue.Batch) error {
 			at := len(body)
 			body = append(body, v.Raw()...)
 			if batch.Leases != nil {
-				message.SetReconsumeTimes(body[at:], v.ReconsumeTimes()+int32(batch.Leases[i].Attempt-1))
+				framing.SetReconsumeTimes(body[at:], v.ReconsumeTimes()+int32(batch.Leases[i].Attempt-1))
 				added.Topic, added.Queue = batch.Leases[i].Topic, batch.Leases[i].QueueID
 				added.Offsets = append(added.Offsets, batch.Leases[i].Offset)
 				added.sizes = append(added.sizes, len(body)-at)

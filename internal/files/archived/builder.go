@@ -8,6 +8,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/klauspost/compress/zstd"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -95,7 +96,7 @@ func (c *Client) pack(b *Builder, k key) ([]byte, Object, error) {
 		}
 		var pieces []piece
 		for _, m := range b.Parts[name].messages {
-			size, _ := message.Size(b.records[m.at:])
+			size, _ := framing.Size(b.records[m.at:])
 			v := message.ViewOf(b.records[m.at:][:size])
 			pieces, o.Latest = p.add(pieces, m.offset, &v), max(o.Latest, storeTime(&v))
 			b.pace(&v)

@@ -11,8 +11,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/klauspost/compress/zstd"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/message"
 )
 
 // codec encodes or decodes the fields that it is given, so that one function describes each format in both directions.
@@ -134,9 +134,9 @@ const (
 
 // The corruption of an archive.
 var (
-	errCorrupt = message.NewKind("bad-object", "the object of the archive is corrupt")
-	errMissing = message.NewKind("missing-object", "the object of the archive is missing")
-	errOmitted = message.NewKind("omitted-record", "the record was corrupt when it was archived")
+	errCorrupt = kinds.New("bad-object", "the object of the archive is corrupt")
+	errMissing = kinds.New("missing-object", "the object of the archive is missing")
+	errOmitted = kinds.New("omitted-record", "the record was corrupt when it was archived")
 )
 
 // The coders have channels, so each client has its own: those of one bubble of testing/synctest fail in another.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/corrupt"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
@@ -385,7 +386,7 @@ func (a *Appender) stampLocked(r *Record) {
 		*r.Queue++
 	}
 	if a.mu.inBatch {
-		message.ContinueBatch(r.Data, r.Offset)
+		framing.ContinueBatch(r.Data, r.Offset)
 	}
 	message.Stamp(r.Data, r.QueueOffset, r.Offset, r.StoreTime, a.o.RecordCRC)
 	if r.Effect != nil {
@@ -396,12 +397,12 @@ func (a *Appender) stampLocked(r *Record) {
 // rollLocked ends the current segment with a blank and enters the next one, if a record of n bytes does not fit.
 func (a *Appender) rollLocked(n int64, buffered bool) {
 	left := a.leftLocked()
-	if n+message.BlankSize <= left {
+	if n+framing.BlankSize <= left {
 		return
 	}
 	if left > 0 {
-		var blank [message.BlankSize]byte
-		message.PutBlank(blank[:], int32(left))
+		var blank [framing.BlankSize]byte
+		framing.PutBlank(blank[:], int32(left))
 		a.copyLocked(blank[:], left, buffered)
 	}
 	a.enterLocked()
@@ -433,7 +434,7 @@ func (a *Appender) SetSegmentSize(n int64) error {
 	return nil
 }
 
-func validSize(n int64) bool { return n >= message.MinSize+message.BlankSize && n <= math.MaxInt32 }
+func validSize(n int64) bool { return n >= framing.MinSize+framing.BlankSize && n <= math.MaxInt32 }
 
 // Failed returns the error that stopped appends, or nil.
 func (a *Appender) Failed() error {

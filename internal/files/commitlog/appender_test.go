@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -105,7 +106,7 @@ func TestRecordsAreVisibleAfterAppendOrCommit(t *testing.T) {
 // After each record there is room for a blank of 8 bytes.
 func TestAppendRollsToNextSegment(t *testing.T) {
 	const first, last = 5000, 100 // bodies of the first and the last record of three
-	for left, rolls := range map[int]bool{message.BlankSize: false, message.BlankSize - 1: true, 0: true, -1: true} {
+	for left, rolls := range map[int]bool{framing.BlankSize: false, framing.BlankSize - 1: true, 0: true, -1: true} {
 		for _, batch := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%d bytes left, batch %v", left, batch), func(t *testing.T) {
 				modes(t, func(t *testing.T, flushed bool) {
@@ -128,9 +129,9 @@ func TestAppendRollsToNextSegment(t *testing.T) {
 					_, data, held, err := l.Map(0)
 					must(t, err)
 					defer held.Release()
-					var blank [message.BlankSize]byte
+					var blank [framing.BlankSize]byte
 					end := l.records[1].end()
-					message.PutBlank(blank[:], int32(segmentSize-end))
+					framing.PutBlank(blank[:], int32(segmentSize-end))
 					if !bytes.HasPrefix(data[end:], blank[:]) {
 						t.Errorf("the first segment ends with % x", data[end:])
 					}
@@ -186,10 +187,12 @@ func TestBatchesCrossSegments(t *testing.T) {
 func TestRefusedRecordsLeaveLogUnchanged(t *testing.T) {
 	modes(t, func(t *testing.T, flushed bool) {
 		l := newLog(t, flushed)
-		l.append(segmentSize - overhead - message.BlankSize) // as large as a record can be
+		l.append(segmentSize - overhead - framing.BlankSize) // as large as a record can be
 		l.append(100)
 		end := l.a.End()
-		for _, bodies := range [][]int{{segmentSize - overhead - message.BlankSize + 1}, {100, segmentSize / 2, segmentSize / 2}} {
+		for _, bodies := range [][]int{
+			{segmentSize - overhead - framing.BlankSize + 1}, {100, segmentSize / 2, segmentSize / 2},
+		} {
 			next := l.next
 			var records []commitlog.Record
 			for _, n := range bodies {
@@ -306,7 +309,10 @@ func TestRoomForMoreThanASegment(t *testing.T) {
 	modes(t, func(t *testing.T, flushed bool) {
 		l := newLog(t, flushed)
 		for range 3 { // in an empty log, and in two that end within a segment
-			for _, n := range []int64{1, segmentSize / 2, segmentSize - message.BlankSize, segmentSize - 1, segmentSize, segmentSize + 1, 5 * segmentSize} {
+			for _, n := range []int64{
+				1, segmentSize / 2, segmentSize - framing.BlankSize, segmentSize - 1, segmentSize, segmentSize + 1,
+				5 * segmentSize,
+			} {
 				if err := l.a.Room(n); err != nil {
 					t.Errorf("%d bytes at %d: %v", n, l.a.End(), err)
 				}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/message"
 )
@@ -20,7 +21,7 @@ func checkRecords(records []Record) error {
 			r.Expected.Actual = *r.Queue
 			return generation.ErrUnexpected
 		}
-		if r.Continues && i < len(records)-1 && !message.CanContinueBatch(r.Data) {
+		if r.Continues && i < len(records)-1 && !framing.CanContinueBatch(r.Data) {
 			return fmt.Errorf("%w: the prepared transaction offset of message %d of the batch has more than 55 bits",
 				message.ErrInvalid, i)
 		}
@@ -41,9 +42,9 @@ func (a *Appender) Whole() int64 {
 // whole is that end before them.
 func wholeAfter(whole, off int64, b []byte) int64 {
 	for len(b) > 0 {
-		size, magic := message.Size(b)
+		size, magic := framing.Size(b)
 		closes := whole == off // a blank belongs to an open batch before it
-		if magic != message.MagicBlank {
+		if magic != framing.MagicBlank {
 			v := message.ViewOf(b[:size])
 			closes = !v.BatchContinues()
 		}

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
-	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/internal/files/framing"
 )
 
 // Begin gives a log without segments an empty one at a physical offset, as if all records below had expired. The
@@ -23,7 +23,7 @@ func (a *Appender) Begin(off int64) error {
 	}
 	before := a.mu.pos
 	a.restartLocked(off, off)
-	if err := a.provideLocked(demand{next: message.MinSize}); err != nil {
+	if err := a.provideLocked(demand{next: framing.MinSize}); err != nil {
 		a.restartLocked(before, before)
 		return a.failDisk(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/message"
 )
@@ -178,11 +179,11 @@ func startsWithZeros(path string) (bool, error) {
 		return false, err
 	}
 	defer f.Close()
-	var head [message.BlankSize]byte
+	var head [framing.BlankSize]byte
 	if _, err := layout.Peek(f, head[:], 0); err != nil {
 		return false, err
 	}
-	return head == [message.BlankSize]byte{}, nil
+	return head == [framing.BlankSize]byte{}, nil
 }
 
 // removeUnwritten deletes a file that is empty or has only zeros: a killed process has created it in advance. Anything

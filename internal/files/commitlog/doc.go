@@ -8,7 +8,7 @@
 //	                        blank ┘                └ zeros after the end of the log
 //
 // A record never spans two segments. If it does not fit, the rest of the segment is a blank: its size and
-// [message.MagicBlank]. The package knows nothing of queues. The public package commitlog is a facade of this one.
+// [framing.MagicBlank]. The package knows nothing of queues. The public package commitlog is a facade of this one.
 //
 // # Reading
 //

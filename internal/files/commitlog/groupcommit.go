@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
-	"github.com/warmlog/warmlog/internal/files/mapfile"
 )
 
 // groupCommit shares one sync between concurrent calls of Commit. The first caller leads a round: it writes
@@ -185,7 +184,7 @@ func (a *Appender) lead() error {
 	end, dirty := a.Written(), a.mu.dirty[:len(a.mu.dirty):len(a.mu.dirty)]
 	whole := a.Whole()
 	a.mu.Unlock()
-	disk, size := mapfile.DiskOf(a.log.files), end-a.Durable()
+	disk, size := a.log.files.Disk(), end-a.Durable()
 	a.group.recordSync(size)
 	disk.BeginSync(size)
 	start := time.Now()

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/message"
@@ -285,10 +286,10 @@ func (l *Log) ReadRecord(off int64, size int32, buf []byte) (message.View, []byt
 		first = guess
 	}
 	b, err := l.read(buf, off, int64(first), l.Max, mode)
-	if err == nil && first != size && len(b) >= message.BlankSize {
-		if n, _ := message.Size(b); n > guess {
+	if err == nil && first != size && len(b) >= framing.BlankSize {
+		if n, _ := framing.Size(b); n > guess {
 			// Check the header first: a corrupt size must not cost memory.
-			if len(b) < message.HeaderSize || !message.PlausibleHead(b, off) {
+			if len(b) < framing.HeaderSize || !framing.PlausibleHead(b, off) {
 				return message.View{}, b, l.Corruption(off, message.ErrLengths)
 			}
 			b, err = l.read(b, off, int64(n), l.Max, mode)
@@ -366,7 +367,7 @@ func (l *Log) read(buf []byte, off, n int64, end func() int64, mode readMode) ([
 	case mode == dropBehind || l.isTail(off):
 		read, err = file.ReadCold(buf, at, l.direct(s))
 	default:
-		read, err = mapfile.ReadPaced(l.files, file, buf, at, l.direct(s))
+		read, err = l.files.ReadPaced(file, buf, at, l.direct(s))
 	}
 	switch {
 	case errors.Is(err, io.EOF): // the file was shortened

@@ -6,8 +6,8 @@ import (
 	"os"
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/message"
 )
 
 // A segment that [Appender.Roll] has ended early consists of a few records, a blank, and up to a gibibyte of zeros. The
@@ -103,7 +103,7 @@ type endSearch struct {
 func (e *endSearch) run() (recordsEnd, error) {
 	s := e.segment
 	for at, largest, steps := int64(0), int64(0), 0; ; steps++ {
-		head, err := e.read(at, message.HeaderSize)
+		head, err := e.read(at, framing.HeaderSize)
 		if err != nil {
 			return recordsEnd{}, err
 		}
@@ -149,12 +149,12 @@ func (e *endSearch) skip(low, reach int64) (int64, error) {
 
 // findRecord returns the position of the first record in the blocks between two positions.
 func (e *endSearch) findRecord(from, to int64) (at int64, found bool, err error) {
-	for ; from < to-message.HeaderSize; from += searchBlock - message.HeaderSize { // a header can span two blocks
+	for ; from < to-framing.HeaderSize; from += searchBlock - framing.HeaderSize { // a header can span two blocks
 		b, err := e.read(from, searchBlock)
 		if err != nil {
 			return 0, false, err
 		}
-		for i := 0; i+message.BlankSize <= len(b); i++ {
+		for i := 0; i+framing.BlankSize <= len(b); i++ {
 			distance := nextMagic(b[i:])
 			if distance < 0 {
 				break
@@ -174,9 +174,9 @@ func (e *endSearch) beginsRecord(b []byte, at int64) bool {
 	if err != nil || isBlank {
 		return false
 	}
-	var head [message.HeaderSize]byte // b is shorter at the end of a block, or of the file
+	var head [framing.HeaderSize]byte // b is shorter at the end of a block, or of the file
 	copy(head[:], b)
-	return message.PlausibleHead(head[:], e.segment.Base+at)
+	return framing.PlausibleHead(head[:], e.segment.Base+at)
 }
 
 // read returns at least n bytes from a position on, or fewer at the end of the file. The next call reuses them.

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 )
@@ -32,7 +33,7 @@ func newRolledLog(t *testing.T, size int64, bodies []int) rolledLog {
 	for _, n := range bodies {
 		m := message.Message{Topic: "orders", Body: make([]byte, n), BornHost: host}
 		data := message.AppendRecord(nil, &m, host, false)
-		if r.recordsEnd+int64(len(data))+message.BlankSize > size {
+		if r.recordsEnd+int64(len(data))+framing.BlankSize > size {
 			break
 		}
 		must(t, a.Append([]commitlog.Record{{Data: data, Queue: &next}}, 1))
@@ -47,7 +48,7 @@ func newRolledLog(t *testing.T, size int64, bodies []int) rolledLog {
 
 // fillHole writes the zeros after the blank, as a plain copy does.
 func (r rolledLog) fillHole(t *testing.T) {
-	from := r.recordsEnd + message.BlankSize
+	from := r.recordsEnd + framing.BlankSize
 	storetest.WriteAt(t, r.path, from, make([]byte, r.size-from))
 }
 

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/warmlog/warmlog/internal/files/corrupt"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/reserve"
 	"github.com/warmlog/warmlog/message"
 )
@@ -60,7 +61,7 @@ func (a *Appender) AppendRaw(off int64, b []byte) error { return a.AppendRawWith
 // AppendRawWith is [Appender.AppendRaw] for bytes that may use a part of the store's reserve.
 func (a *Appender) AppendRawWith(access reserve.Access, off int64, b []byte) error {
 	last, err := CheckRaw(off, b, a.log.SegmentSize())
-	headOnly := len(b) == message.BlankSize && LongBlank(off, b, a.log.SegmentSize()) > 0
+	headOnly := len(b) == framing.BlankSize && LongBlank(off, b, a.log.SegmentSize()) > 0
 	listed, isCorrupt := a.listedAs(off, int64(len(b)))
 	if isCorrupt {
 		last, err, headOnly = 0, nil, int64(len(b)) < listed.Size()
@@ -150,7 +151,7 @@ func (a *Appender) restartLocked(off, whole int64) {
 // invalid, CompleteRaw adds one, so that [CheckRaw] reports them.
 func CompleteRaw(off int64, b []byte, segmentSize int64) int {
 	complete := int64(0)
-	for int64(len(b))-complete >= message.BlankSize {
+	for int64(len(b))-complete >= framing.BlankSize {
 		n, _, err := extent(b[complete:], segmentSize-(off+complete)%segmentSize)
 		if err != nil {
 			return int(complete) + 1

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/message"
@@ -24,7 +25,7 @@ func (a *Appender) Roll(base int64) error {
 		return err
 	}
 	a.prepared.since.Store(a.nextBaseLocked())
-	d := demand{next: message.MinSize}
+	d := demand{next: framing.MinSize}
 	err := a.reserveLocked(d)
 	if errors.Is(err, ErrNoSpace) { // the segment cannot be deleted before it has ended
 		a.reclaimLocked(d)
@@ -34,7 +35,7 @@ func (a *Appender) Roll(base int64) error {
 		return a.failDisk(err)
 	}
 	if a.leftLocked() > 0 {
-		a.mu.cur.release(a.mu.pos + message.BlankSize)
+		a.mu.cur.release(a.mu.pos + framing.BlankSize)
 	}
 	a.rollLocked(a.log.SegmentSize(), true)
 	return nil

@@ -7,12 +7,14 @@ import (
 	"math"
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/files/framing"
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/message"
 )
 
 // ErrBlank is the corruption of a blank that does not fill its segment exactly.
-var ErrBlank = message.NewKind("bad-blank", "the blank does not end with its segment")
+var ErrBlank = kinds.New("bad-blank", "the blank does not end with its segment")
 
 // A scanner reads little at first, since there is often nothing after the end of the log, and then twice as much each
 // time. maxBlock is large enough for full speed and fits into the cache of a processor.
@@ -129,7 +131,7 @@ func (s *Scanner) Next() bool {
 
 // head returns the size of the record or blank at pos.
 func (s *Scanner) head() (n int64, blank bool, err error) {
-	b, err := s.fill(message.BlankSize)
+	b, err := s.fill(framing.BlankSize)
 	if err != nil {
 		return 0, false, err
 	}
@@ -139,20 +141,20 @@ func (s *Scanner) head() (n int64, blank bool, err error) {
 // extent returns the size of the record or blank that begins with head. left is the number of bytes up to the end of
 // the segment.
 func extent(head []byte, left int64) (n int64, blank bool, err error) {
-	if len(head) < message.BlankSize {
+	if len(head) < framing.BlankSize {
 		return 0, false, message.ErrTruncated
 	}
-	size, magic := message.Size(head)
-	n, blank = int64(size), magic == message.MagicBlank
+	size, magic := framing.Size(head)
+	n, blank = int64(size), magic == framing.MagicBlank
 	switch {
-	case left < message.BlankSize:
+	case left < framing.BlankSize:
 		err = message.ErrSize
 	case blank && n != left:
 		err = ErrBlank
 	case blank:
-	case magic != message.MagicV1 && magic != message.MagicV2:
+	case magic != framing.MagicV1 && magic != framing.MagicV2:
 		err = message.ErrMagic
-	case n < message.MinSize || n > left-message.BlankSize: // a blank must fit after every record
+	case n < framing.MinSize || n > left-framing.BlankSize: // a blank must fit after every record
 		err = message.ErrSize
 	}
 	return n, blank, err
@@ -162,11 +164,11 @@ func extent(head []byte, left int64) (n int64, blank bool, err error) {
 func (s *Scanner) record(n int64) error {
 	if n > maxBlock {
 		// Check the header first: a corrupt size must not cost memory.
-		head, err := s.peek(message.HeaderSize)
+		head, err := s.peek(framing.HeaderSize)
 		if err != nil {
 			return err
 		}
-		if !message.PlausibleHead(head, s.pos) {
+		if !framing.PlausibleHead(head, s.pos) {
 			return message.ErrLengths
 		}
 	}
@@ -268,8 +270,8 @@ func (s *Scanner) read(b []byte, at int64) (int, error) {
 	short := s.scanned < maxBlock && isOld && s.to < l.Limit()
 	s.scanned += int64(len(b))
 	switch {
-	case s.seg.End() <= s.dropTo, isOld && !l.isTail(s.pos) && mapfile.DiskOf(l.files).IsPacing():
-		return mapfile.ReadPaced(l.files, s.file, b, at, l.direct(s.seg))
+	case s.seg.End() <= s.dropTo, isOld && !l.isTail(s.pos) && l.files.Disk().IsPacing():
+		return l.files.ReadPaced(s.file, b, at, l.direct(s.seg))
 	case short:
 		return s.file.ReadCold(b, at, false)
 	}
@@ -292,8 +294,8 @@ func (s *Scanner) Resync(accept func(*message.View) bool) bool {
 	// Before the first read: preallocated pages count as data once the kernel has read them ahead.
 	end := seg.Base + fsutil.DataEnd(s.file.File(), seg.Size)
 	for s.pos++; s.pos < end; {
-		b, err := s.fill(message.BlankSize)
-		if err != nil || len(b) < message.BlankSize {
+		b, err := s.fill(framing.BlankSize)
+		if err != nil || len(b) < framing.BlankSize {
 			break
 		}
 		if i := nextMagic(b); i >= 0 {
@@ -306,7 +308,7 @@ func (s *Scanner) Resync(accept func(*message.View) bool) bool {
 			continue
 		}
 		// The last bytes may be the beginning of a size and a magic number: search them again.
-		s.pos += int64(len(b) - message.BlankSize + 1)
+		s.pos += int64(len(b) - framing.BlankSize + 1)
 		data := fsutil.DataFrom(s.file.File(), s.pos-seg.Base)
 		if data >= seg.Size {
 			break // a hole up to the end
@@ -347,8 +349,8 @@ func (s *Scanner) Unwritten() bool {
 	if !s.enter() {
 		return false
 	}
-	b, err := s.peek(message.BlankSize)
-	return err == nil && [message.BlankSize]byte(b) == [message.BlankSize]byte{}
+	b, err := s.peek(framing.BlankSize)
+	return err == nil && [framing.BlankSize]byte(b) == [framing.BlankSize]byte{}
 }
 
 // Followed reports whether a valid record or blank follows the record that Next found. That stays the current one.

@@ -6,8 +6,8 @@ import (
 	"syscall"
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/reserve"
-	"github.com/warmlog/warmlog/message"
 )
 
 // demand is the space that an append takes in the log.
@@ -24,11 +24,11 @@ func (a *Appender) makeRoomLocked(records []Record, mapped bool) error {
 	here, total := int64(0), int64(0)
 	for i := range records {
 		total += int64(len(records[i].Data))
-		if total+message.BlankSize > a.log.SegmentSize() {
+		if total+framing.BlankSize > a.log.SegmentSize() {
 			const format = "%w: %d bytes in %d records, segments of %d"
 			return fmt.Errorf(format, ErrTooLarge, total, i+1, a.log.SegmentSize())
 		}
-		if total+message.BlankSize <= left {
+		if total+framing.BlankSize <= left {
 			here = total
 		}
 	}
@@ -171,7 +171,7 @@ func (a *Appender) secureLocked(d demand) error {
 	if !errors.Is(err, ErrNoSpace) {
 		return err
 	}
-	keepNext := d.next + message.BlankSize
+	keepNext := d.next + framing.BlankSize
 	surplus := a.prepared.nextSurplus(keepNext) + a.surplusLocked(d)
 	lacks := space.Lacks()
 	if surplus == 0 || surplus+fsutil.Free(a.log.dir) < lacks {
@@ -192,7 +192,7 @@ func (a *Appender) secureLocked(d demand) error {
 // reclaimLocked frees the space that is allocated for later, because an append has found none.
 func (a *Appender) reclaimLocked(d demand) {
 	a.prepared.space.DropSlack()
-	freed := a.prepared.trimNext(d.next+message.BlankSize, fsutil.Unlimited)
+	freed := a.prepared.trimNext(d.next+framing.BlankSize, fsutil.Unlimited)
 	if surplus := a.surplusLocked(d); surplus > 0 {
 		a.mu.cur.trim(a.keepLocked(d), fsutil.Unlimited)
 		freed += surplus
@@ -212,7 +212,7 @@ func (a *Appender) settleFreed() {
 
 // keepLocked returns the bytes of the current segment that are in use after an append.
 func (a *Appender) keepLocked(d demand) int64 {
-	return a.mu.pos - a.mu.cur.Base + d.here + message.BlankSize
+	return a.mu.pos - a.mu.cur.Base + d.here + framing.BlankSize
 }
 
 // surplusLocked returns the disk space of the current segment that an append leaves unused.
@@ -233,11 +233,11 @@ func (a *Appender) reserveLocked(d demand) error {
 	if d.next == 0 {
 		return nil
 	}
-	w, err := a.prepared.segment(a.nextBaseLocked(), d.next+message.BlankSize)
+	w, err := a.prepared.segment(a.nextBaseLocked(), d.next+framing.BlankSize)
 	if err != nil {
 		return err
 	}
-	return a.readyLocked(w, d.next+message.BlankSize, d.mapped)
+	return a.readyLocked(w, d.next+framing.BlankSize, d.mapped)
 }
 
 // reserveFreedLocked is reserveLocked with space that the reserve has freed for it. It may take the last bytes of the
@@ -264,8 +264,8 @@ func (a *Appender) Room(n int64) error {
 	if err := a.Failed(); err != nil {
 		return err
 	}
-	n = min(n, a.log.SegmentSize()-message.BlankSize)
-	if n+message.BlankSize <= a.leftLocked() {
+	n = min(n, a.log.SegmentSize()-framing.BlankSize)
+	if n+framing.BlankSize <= a.leftLocked() {
 		return a.provideLocked(demand{here: n})
 	}
 	return a.provideLocked(demand{here: a.leftLocked(), next: n})

@@ -5,7 +5,6 @@ import (
 	"os"
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
-	"github.com/warmlog/warmlog/internal/files/mapfile"
 )
 
 // Zeros spare each sync a commit of the file system's journal, but the disk writes the log twice. That commit takes
@@ -41,7 +40,7 @@ func (p *preallocator) syncZeros(w *segmentWriter, end, rate int64) {
 		return
 	}
 	// Syncs of records are slower until the zeros are synced. Background I/O must not add to that.
-	disk := mapfile.DiskOf(p.a.log.files)
+	disk := p.a.log.files.Disk()
 	defer disk.Hold()()
 	for {
 		p.writeMu.Lock()

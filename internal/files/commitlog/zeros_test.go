@@ -5,7 +5,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -64,7 +63,7 @@ func TestZerosAreWrittenForSmallSyncsOnly(t *testing.T) {
 func TestZerosPauseDuringASync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := openFlushed(t)
-		disk := mapfile.DiskOf(a.log.files)
+		disk := a.log.files.Disk()
 		disk.BeginSync(0)
 		for range 8 {
 			appendBody(t, a, 2<<20)

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/warmlog/warmlog/internal/base/iosched"
-	"github.com/warmlog/warmlog/internal/files/mapfile"
 )
 
 // bulkBlock is the number of entries that an [Audit] reads at once. They fill whole pages, so none is read twice. An
@@ -24,7 +23,7 @@ func (f *files) bulkEnd(first int64) int64 {
 func (f *files) readBulk(from, to int64, buf []byte) ([]byte, error) {
 	n := max(min(to, f.bulkEnd(from-from%f.per))-from, 1) // only a missing file has no entries
 	buf = buf[:0]
-	err := mapfile.DiskOf(f.cache).Transfer(context.Background(), iosched.Reads, n*EntrySize, func(at, _ int64) error {
+	err := f.cache.Disk().Transfer(context.Background(), iosched.Reads, n*EntrySize, func(at, _ int64) error {
 		var err error
 		if at == 0 { // a block is no more than one request, but its pieces could split an entry
 			buf, err = f.read(from, n, buf, true)

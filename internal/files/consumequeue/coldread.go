@@ -21,7 +21,7 @@ const (
 // readCold returns bytes of a file that is not resident, starting at an entry. It keeps a copy for the next calls.
 // Bytes from limit on may not be written yet.
 func (f *files) readCold(one *file, mapped *mapfile.File, from, limit int64) ([]byte, error) {
-	copies := mapfile.CopiesOf(f.cache)
+	copies := f.cache.Copies()
 	if _, entries := copies.Get(one.slot, from); entries != nil {
 		return entries, nil
 	}
@@ -61,6 +61,6 @@ func nextBlock(copies *mapfile.Copies, slot *mapfile.Slot, from int64) (start, s
 // copied returns the bytes that readCold has kept, starting at the entry of an offset. There may be none.
 func (f *files) copied(off int64) []byte {
 	one := f.get(off)
-	_, entries := mapfile.CopiesOf(f.cache).Get(one.slot, (off-one.first)*EntrySize)
+	_, entries := f.cache.Copies().Get(one.slot, (off-one.first)*EntrySize)
 	return entries
 }

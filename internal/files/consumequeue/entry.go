@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"math"
 
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -14,7 +15,7 @@ const (
 )
 
 // ErrEntry is the corruption of an entry that does not refer to its message.
-var ErrEntry = message.NewKind("bad-queue-entry", "the entry does not refer to a record of its queue")
+var ErrEntry = kinds.New("bad-queue-entry", "the entry does not refer to a record of its queue")
 
 // Entry is the position of a message in the commit log.
 type Entry struct {

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
@@ -195,9 +196,9 @@ func (m *queueModel) append(t *rapid.T) {
 	_, end, err := m.q.Bounds(context.Background())
 	storetest.Must(t, err)
 	var entries []byte
-	between := rapid.Int64Range(0, 3).Draw(t, "between") * message.MinSize
+	between := rapid.Int64Range(0, 3).Draw(t, "between") * framing.MinSize
 	for i := range rapid.IntRange(1, 2*perFile).Draw(t, "messages") {
-		r := m.log.add(m.next, between, message.MinSize+int32(i), int64(i))
+		r := m.log.add(m.next, between, framing.MinSize+int32(i), int64(i))
 		m.next++
 		if r.off != end {
 			dispatch(t, m.q, r, true)

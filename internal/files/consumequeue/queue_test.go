@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -36,7 +37,7 @@ func put(t testing.TB, q *consumequeue.Queue, log *commitLog, n int, before int6
 	storetest.Must(t, err)
 	var entries []byte
 	for i := range int64(n) {
-		entries = log.add(end+i, before, message.MinSize, end+i).entry.AppendTo(entries)
+		entries = log.add(end+i, before, framing.MinSize, end+i).entry.AppendTo(entries)
 	}
 	q.Append(entries)
 }
@@ -92,7 +93,7 @@ func TestSkipOverManyMessages(t *testing.T) {
 	const gap = 1 << 17
 	put(t, q, log, 10, 0)
 	q.Skip(10 + gap)
-	log.end += gap * message.MinSize
+	log.end += gap * framing.MinSize
 	put(t, q, log, 10, 0)
 	for _, r := range log.records {
 		if entryAt(t, q, r.off) != r.entry {
@@ -313,7 +314,7 @@ func TestOffsetByTimeIsThatOfALinearScan(t *testing.T) {
 			newest = max(newest, now)
 			disorder = max(disorder, newest-now)
 			times = append(times, now)
-			q.Append(log.add(begin+int64(i), 0, message.MinSize, now).entry.AppendTo(nil))
+			q.Append(log.add(begin+int64(i), 0, framing.MinSize, now).entry.AppendTo(nil))
 		}
 		if rapid.Bool().Draw(t, "in files") {
 			_, _, err := q.Flush(log.end, nil)
@@ -335,7 +336,7 @@ func TestOffsetByTimeIsThatOfALinearScan(t *testing.T) {
 		}
 		for bound, want := range map[consumequeue.Bound]int64{consumequeue.Lower: lower, consumequeue.Upper: upper} {
 			got, err := q.OffsetByTime(context.Background(), at, bound, consumequeue.Disorder(disorder), func(e consumequeue.Entry) (int64, bool) {
-				return e.TagCode, !unreadable[e.Offset/message.MinSize]
+				return e.TagCode, !unreadable[e.Offset/framing.MinSize]
 			})
 			if err != nil || got != want {
 				t.Fatalf("%v at %d of %v: %d, %v; want %d", bound, at, times, got, err, want)
@@ -520,7 +521,7 @@ func BenchmarkAppendFlush(b *testing.B) {
 	storetest.Must(b, err)
 	var batch []byte
 	for range 32 {
-		batch = consumequeue.Entry{Size: message.MinSize}.AppendTo(batch)
+		batch = consumequeue.Entry{Size: framing.MinSize}.AppendTo(batch)
 	}
 	b.ReportAllocs()
 	for b.Loop() {

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/warmlog/warmlog/internal/base/wake"
-	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/internal/files/framing"
 )
 
 // ErrRebuilding is returned while a section of a queue is being rebuilt from the log. The bounds of the queue
@@ -111,7 +111,7 @@ func (q *Queue) sectionAround(off int64, retryLost bool) (*section, error) {
 			break
 		}
 	}
-	s.next = Entry{Offset: s.to, Size: message.MinSize}
+	s.next = Entry{Offset: s.to, Size: framing.MinSize}
 	for at, n := r.next(off+1, st.max), 0; at < st.max && n < maxTries; at, n = r.next(at+1, st.max), n+1 {
 		if e := r.at(at); !e.IsLost() && r.valid(at) {
 			s.high, s.next, s.to = at, e, e.Offset
@@ -223,11 +223,11 @@ func (b *builder) addLost(to int64, next Entry) error {
 		for off < to && b.current.at(off).Offset < b.st.logMin {
 			off = b.current.next(off+1, to)
 		}
-		if b.st.logMin == 0 && to <= next.Offset/message.MinSize {
+		if b.st.logMin == 0 && to <= next.Offset/framing.MinSize {
 			off = b.first
 		}
 		b.first, b.begin = off, off
-	} else if to-b.end() > (next.Offset-b.last.End())/message.MinSize {
+	} else if to-b.end() > (next.Offset-b.last.End())/framing.MinSize {
 		// There is no room in the log for so many messages: the offsets before do not belong to this queue.
 		b.restart(to, to)
 	}

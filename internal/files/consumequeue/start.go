@@ -1,6 +1,8 @@
 package consumequeue
 
-import "github.com/warmlog/warmlog/message"
+import (
+	"github.com/warmlog/warmlog/internal/files/framing"
+)
 
 // Start is the numbering of a queue at a physical offset: its first message there or above has Offset, whether that
 // message exists yet or not.
@@ -15,11 +17,11 @@ type Start struct {
 // KeepNumbering does nothing for another queue. Nothing may be appended during the call.
 func (q *Queue) KeepNumbering() {
 	st := q.state.Load()
-	if q.o.ReadOnly || st == nil || st.max == 0 || st.min < st.max || len(st.tail) > 0 || st.logMin < message.MinSize {
+	if q.o.ReadOnly || st == nil || st.max == 0 || st.min < st.max || len(st.tail) > 0 || st.logMin < framing.MinSize {
 		return
 	}
 	// Not a filler: only a real entry tells a tombstone to which generation the file belongs.
-	last := Entry{Offset: st.logMin - message.MinSize, Size: message.MinSize}
+	last := Entry{Offset: st.logMin - framing.MinSize, Size: framing.MinSize}
 	q.update(func(st *state) { st.tail = last.AppendTo(nil) })
 	q.setDirty()
 }

@@ -16,8 +16,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/message"
 )
 
 // Range is a corrupt part of one segment, between two ends of records. Offsets are physical.
@@ -50,7 +50,7 @@ const (
 	MaxSuspects = 1 << 14
 )
 
-var errFile = message.NewKind("bad-corruption-list", "the list of corrupt records cannot be read")
+var errFile = kinds.New("bad-corruption-list", "the list of corrupt records cannot be read")
 
 // List is the list of one log. Its zero value is empty. Its methods may be called concurrently.
 type List struct {

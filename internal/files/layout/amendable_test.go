@@ -10,12 +10,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 )
 
-var errText = message.NewKind("bad-text", "the text cannot be read")
+var errText = kinds.New("bad-text", "the text cannot be read")
 
 func amendableAt(path string) *layout.Amendable[string] {
 	return &layout.Amendable[string]{Sealed: layout.Sealed{Path: path, Name: "text", Kind: errText}}

@@ -13,11 +13,12 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/message"
 )
 
 // ErrCheckpoint is the corruption of a checkpoint that is too short.
-var ErrCheckpoint = message.NewKind("bad-checkpoint", "the checkpoint has fewer than 24 bytes")
+var ErrCheckpoint = kinds.New("bad-checkpoint", "the checkpoint has fewer than 24 bytes")
 
 // Checkpoint is RocketMQ's checkpoint. Times are store times of messages, ms since 1970. The file has 4096 bytes,
 // of which each release writes the fields that it knows, as 64-bit big-endian integers. The others are 0:

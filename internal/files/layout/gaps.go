@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/internal/files/kinds"
 )
 
 // A follower that starts over, or that begins with an empty directory, continues at the oldest segment of another log.
@@ -35,7 +35,7 @@ func (g Gap) Keeps(base int64) bool { return g.From <= base && base < g.KeptTo }
 // maxGaps limits the file. A slow follower can start over again and again.
 const maxGaps = 64
 
-var errGaps = message.NewKind("bad-gaps", "the list of the parts of the log that were skipped cannot be read")
+var errGaps = kinds.New("bad-gaps", "the list of the parts of the log that were skipped cannot be read")
 
 // Gaps returns the path of the file that [RecordGap] writes.
 func (s Store) Gaps() string { return s.in("warmlog/gaps") }

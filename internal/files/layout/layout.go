@@ -34,7 +34,7 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/internal/files/kinds"
 )
 
 // ErrUnsupported is the class of errors for stores that use a feature of RocketMQ that this engine does not have, or
@@ -43,8 +43,8 @@ var ErrUnsupported = errors.New("not supported")
 
 // Corruption of the files of a log or queue.
 var (
-	ErrFileSize = message.NewKind("bad-file-size", "the file size differs from that of the store")
-	ErrHole     = message.NewKind("missing-file", "the file is missing, but other files of the same log or queue exist")
+	ErrFileSize = kinds.New("bad-file-size", "the file size differs from that of the store")
+	ErrHole     = kinds.New("missing-file", "the file is missing, but other files of the same log or queue exist")
 )
 
 // Store is the directory of a store. Its methods return the paths of files and directories.

@@ -14,11 +14,12 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/message"
 )
 
 // ErrState is the corruption of a state file without a valid slot.
-var ErrState = message.NewKind("bad-state", "no copy of the state matches its checksum")
+var ErrState = kinds.New("bad-state", "no copy of the state matches its checksum")
 
 // Mode is the way in which a run of the store writes its log.
 type Mode uint8

@@ -9,7 +9,7 @@ import (
 	"os"
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
-	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/internal/files/framing"
 )
 
 // IsVacant reports whether a new segment may take a path: nothing is there, or a file that is empty or has only zeros.
@@ -60,9 +60,9 @@ func IsForeign(path string, base int64) bool {
 		return false
 	}
 	defer f.Close()
-	var head [message.HeaderSize]byte
+	var head [framing.HeaderSize]byte
 	if _, err := Peek(f, head[:], 0); err != nil && !errors.Is(err, io.EOF) {
 		return false
 	}
-	return !message.PlausibleHead(head[:], base)
+	return !framing.PlausibleHead(head[:], base)
 }

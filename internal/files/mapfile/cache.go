@@ -161,7 +161,7 @@ func (s *Slot) Acquire() (*File, error) {
 const maxReads = 4
 
 // ReadAt reads with a system call, like [Slot.ReadCold]. It does not open and map a file for a few reads, but
-// their pages then stay in the page cache. So during [DropBehind], it always does.
+// their pages then stay in the page cache. So during [Cache.DropBehind], it always does.
 func (s *Slot) ReadAt(p []byte, off int64) (int, error) {
 	if s.file.Load() == nil && !s.cache.watch.dropsBehind() {
 		if n, err := s.readOnce(p, off); err == nil || errors.Is(err, io.EOF) {

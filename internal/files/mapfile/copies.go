@@ -40,8 +40,8 @@ type fileCopy struct {
 
 func (f *fileCopy) end() int64 { return f.from + int64(len(f.bytes)) }
 
-// CopiesOf returns the copies of the files of a cache.
-func CopiesOf(c *Cache) *Copies { return &c.copies }
+// Copies returns the copies of the files of a cache.
+func (c *Cache) Copies() *Copies { return &c.copies }
 
 // Limit returns the limit in bytes.
 func (c *Copies) Limit() int64 {
@@ -91,12 +91,12 @@ func firstAbove(known []*fileCopy, off int64) int {
 	return sort.Search(len(known), func(i int) bool { return known[i].from > off })
 }
 
-// Load reads up to n bytes of the open file of a slot, like [ReadPaced], and keeps them.
+// Load reads up to n bytes of the open file of a slot, like [Cache.ReadPaced], and keeps them.
 func (c *Copies) Load(s *Slot, f *File, off, n int64, direct bool) ([]byte, error) {
 	c.loading.Add(1)
 	defer c.loading.Add(-1)
 	bytes := make([]byte, n)
-	read, err := ReadPaced(s.cache, f, bytes, off, direct)
+	read, err := s.cache.ReadPaced(f, bytes, off, direct)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
 	}

@@ -62,7 +62,7 @@ func closeDirect(file *os.File) {
 
 // DirectFallback returns why the files of a cache are read through the page cache instead of directly. It returns nil
 // if direct reads work, or were not needed yet. It makes no system call and takes no lock.
-func DirectFallback(c *Cache) error {
+func (c *Cache) DirectFallback() error {
 	if c.watch == nil {
 		return nil
 	}
@@ -75,7 +75,7 @@ func DirectFallback(c *Cache) error {
 // RetestDirect repeats the tests of a cache's prober that could not run, until ctx ends. Without it, a disk that was
 // full at the first cold read would get no direct reads until a restart. It calls changed with the cause when direct
 // reads have become unavailable, and with nil when they work again.
-func RetestDirect(ctx context.Context, c *Cache, changed func(cause error)) {
+func (c *Cache) RetestDirect(ctx context.Context, changed func(cause error)) {
 	tick := time.NewTicker(retrySteps * StepInterval)
 	defer tick.Stop()
 	reported := false

@@ -29,10 +29,10 @@ func TestOpenFileGetsDirectReadsAfterARetest(t *testing.T) {
 	}
 	defer f.Release()
 
-	if err := errors.Join(DirectFallback(c), os.Remove(dir)); err != nil {
+	if err := errors.Join(c.DirectFallback(), os.Remove(dir)); err != nil {
 		t.Fatal(err)
 	}
-	if BatchAlignment(f) != 0 || !errors.Is(DirectFallback(c), fs.ErrNotExist) {
+	if BatchAlignment(f) != 0 || !errors.Is(c.DirectFallback(), fs.ErrNotExist) {
 		t.Fatalf("without a directory for the test: %v", p)
 	}
 	changes := make(chan error, 10)
@@ -41,14 +41,14 @@ func TestOpenFileGetsDirectReadsAfterARetest(t *testing.T) {
 	defer loops.Wait()
 	defer stop()
 	loops.Go(func() { c.Watch(ctx, func() {}) })
-	loops.Go(func() { RetestDirect(ctx, c, func(cause error) { changes <- cause }) })
+	loops.Go(func() { c.RetestDirect(ctx, func(cause error) { changes <- cause }) })
 	if cause := waitfor.Receive(t, "the fallback", changes); !errors.Is(cause, fs.ErrNotExist) {
 		t.Errorf("the cause is %v", cause)
 	}
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(waitfor.Receive(t, "the end of the fallback", changes), DirectFallback(c)); err != nil {
+	if err := errors.Join(waitfor.Receive(t, "the end of the fallback", changes), c.DirectFallback()); err != nil {
 		t.Error(err)
 	}
 	waitfor.True(t, "direct reads of the file", func() bool { return BatchAlignment(f) > 0 })

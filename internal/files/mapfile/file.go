@@ -38,6 +38,7 @@ import (
 	mmap "github.com/edsrzf/mmap-go"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	_ "github.com/warmlog/warmlog/internal/base/only64" // a mapping's length is an int
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -46,9 +47,9 @@ var ErrClosed = os.ErrClosed
 
 var (
 	// ErrFault is the corruption of a mapped page that cannot be read.
-	ErrFault = message.NewKind("fault", "the page cannot be read: the file was truncated, or its disk fails")
+	ErrFault = kinds.New("fault", "the page cannot be read: the file was truncated, or its disk fails")
 
-	errNotFile = message.NewKind("not-a-file", "the path is not a regular file")
+	errNotFile = kinds.New("not-a-file", "the path is not a regular file")
 )
 
 // Mode is the access that a mapping allows.
@@ -125,7 +126,7 @@ func (m *File) Bytes() []byte { return m.data }
 // Size returns the size of the mapping.
 func (m *File) Size() int64 { return m.size }
 
-// ReadAt reads with a system call, which touches no page of the mapping. During [DropBehind] it is a cold read.
+// ReadAt reads with a system call, which touches no page of the mapping. During [Cache.DropBehind] it is a cold read.
 func (m *File) ReadAt(p []byte, off int64) (int, error) {
 	if m.residency.watch.dropsBehind() {
 		return m.ReadCold(p, off, false)

@@ -6,8 +6,8 @@ import (
 	"github.com/warmlog/warmlog/internal/base/iosched"
 )
 
-// DiskOf returns the scheduler for the files of a cache.
-func DiskOf(c *Cache) *iosched.Disk {
+// Disk returns the scheduler for the files of a cache.
+func (c *Cache) Disk() *iosched.Disk {
 	if c.watch != nil && c.watch.disk != nil {
 		return c.watch.disk
 	}
@@ -16,15 +16,15 @@ func DiskOf(c *Cache) *iosched.Disk {
 
 // ShareDisk makes a cache use the scheduler of another one. It is called after [Cache.SetProber], before a file is
 // opened.
-func ShareDisk(c *Cache, d *iosched.Disk) { c.watch.disk = d }
+func (c *Cache) ShareDisk(d *iosched.Disk) { c.watch.disk = d }
 
 // ReadPaced is [File.ReadCold] as background I/O of a cache's disk. Resident bytes need no turn, but they count for a
 // rate limit.
-func ReadPaced(c *Cache, m *File, p []byte, off int64, direct bool) (int, error) {
-	if !DiskOf(c).IsPacing() || !DiskOf(c).IsLimited() && m.isCached(off, int64(len(p))) {
+func (c *Cache) ReadPaced(m *File, p []byte, off int64, direct bool) (int, error) {
+	if !c.Disk().IsPacing() || !c.Disk().IsLimited() && m.isCached(off, int64(len(p))) {
 		return m.ReadCold(p, off, direct)
 	}
-	return DiskOf(c).ReadAt(context.Background(), p, off, func(b []byte, at int64) (int, error) {
+	return c.Disk().ReadAt(context.Background(), p, off, func(b []byte, at int64) (int, error) {
 		return m.ReadCold(b, at, direct)
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -14,7 +15,7 @@ func TestIntactAgreesWithTheSingleChecks(t *testing.T) {
 	for _, m := range []*message.Message{
 		{Topic: "orders", Body: []byte("a body")},
 		{Topic: "orders", Tags: "created", BornHost: v6},
-		{Topic: strings.Repeat("t", message.MaxTopicV1+1), Body: make([]byte, 100), Keys: "key"},
+		{Topic: strings.Repeat("t", framing.MaxTopicV1+1), Body: make([]byte, 100), Keys: "key"},
 	} {
 		m.QueueID = queue
 		check := func(record []byte) bool {

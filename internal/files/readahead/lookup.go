@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/internal/files/framing"
 )
 
 // minLookupBytes is the least cost of a lookup, in bytes of a scan. Lookups run one at a time, so they cost the latency
@@ -73,12 +73,12 @@ func (c *Cache) Lookup(off int64, buf []byte) ([]byte, bool) {
 		return buf, false
 	}
 	c.countLookup(seg, off)
-	buf, ok := c.copyRange(context.Background(), buf, seg, Span{From: off, To: off + message.BlankSize})
+	buf, ok := c.copyRange(context.Background(), buf, seg, Span{From: off, To: off + framing.BlankSize})
 	if !ok {
 		return buf, false
 	}
-	size, magic := message.Size(buf)
-	if size < message.MinSize || size > maxTrusted || magic == message.MagicBlank {
+	size, magic := framing.Size(buf)
+	if size < framing.MinSize || size > maxTrusted || magic == framing.MagicBlank {
 		return buf, false
 	}
 	buf, ok = c.copyRange(context.Background(), buf, seg, Span{From: off, To: off + int64(size)})

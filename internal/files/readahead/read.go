@@ -3,6 +3,7 @@ package readahead
 import (
 	"context"
 
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -90,16 +91,16 @@ func (c *Cache) trusted(ctx context.Context, group string, seg segment, spans []
 
 // checkSize compares the size of a span with the one in the head of its record.
 func (c *Cache) checkSize(ctx context.Context, group string, seg segment, s Span) error {
-	head, cached := c.copyRange(ctx, nil, seg, Span{From: s.From, To: s.From + message.BlankSize})
+	head, cached := c.copyRange(ctx, nil, seg, Span{From: s.From, To: s.From + framing.BlankSize})
 	if !cached {
-		buf, err := c.disk.readRange(ctx, &c.disk.small, group, seg, s.From, s.From+message.BlankSize)
+		buf, err := c.disk.readRange(ctx, &c.disk.small, group, seg, s.From, s.From+framing.BlankSize)
 		if err != nil {
 			return err
 		}
 		defer buf.Release()
 		head = buf.Bytes
 	}
-	if size, _ := message.Size(head); int64(size) != s.Size() {
+	if size, _ := framing.Size(head); int64(size) != s.Size() {
 		return message.ErrOtherEntry
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -70,14 +71,14 @@ func (e *entries) cost(off int64) int64 {
 // rawCost returns the cost of the entries of valid records and blanks that another store has numbered. A queue can
 // begin at any offset there, and fillers precede its first entry.
 func (e *entries) rawCost(b []byte) (bytes int64, files Files) {
-	for e.perFile > 0 && len(b) >= message.BlankSize {
-		size, magic := message.Size(b)
+	for e.perFile > 0 && len(b) >= framing.BlankSize {
+		size, magic := framing.Size(b)
 		if size <= 0 || int(size) > len(b) {
 			break
 		}
 		record := b[:size]
 		b = b[size:]
-		if magic == message.MagicBlank {
+		if magic == framing.MagicBlank {
 			continue
 		}
 		v, err := message.Decode(record)

@@ -27,8 +27,8 @@
 //   - Another process that writes without a pause can take the space between its release and its use. An operator must
 //     then free some of the disk.
 //   - It does not help if btrfs has no space for metadata, or on a file system that compresses zeros, such as ZFS.
-//   - A restored backup has no reserve until an Open finds space for it, and a store of release 0.4 has no file trims
-//     until then. Such a store has space for about 100 trims that free it.
+//   - A restored backup has no reserve until an Open finds space for it, and a reserve without the file trims
+//     gets that only then. Such a store has space for about 100 trims that free it.
 //   - It does not cover the broker's files of topics and groups. A deletion can take effect, and still answer that its
 //     file cannot be saved. The operator repeats it once retention has freed space.
 //   - It does not cover the key index. That falls behind, and searches read the log instead.

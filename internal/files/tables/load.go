@@ -9,6 +9,7 @@ import (
 	"os"
 
 	"github.com/warmlog/warmlog/internal/base/textfile"
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -18,10 +19,10 @@ var ErrNoGoodCopy = errors.New("neither the file nor its backup can be used")
 
 // Corruption of a file. Each is a [message.ErrCorrupt].
 var (
-	ErrEmpty    = message.NewKind("empty-file", "the file is empty")
-	ErrTooLarge = message.NewKind("too-large", "the file exceeds the size limit")
-	ErrNotJSON  = message.NewKind("not-json", "the file is neither JSON nor fastjson's dialect of it")
-	ErrContent  = message.NewKind("bad-content", "the JSON does not have the expected content")
+	ErrEmpty    = kinds.New("empty-file", "the file is empty")
+	ErrTooLarge = kinds.New("too-large", "the file exceeds the size limit")
+	ErrNotJSON  = kinds.New("not-json", "the file is neither JSON nor fastjson's dialect of it")
+	ErrContent  = kinds.New("bad-content", "the JSON does not have the expected content")
 )
 
 // MaxFileSize is the maximum size of a file in bytes, enough for 10 million queues. Decoding needs 6 times the size of

@@ -6,6 +6,8 @@ import (
 	"hash/crc32"
 	"slices"
 
+	"github.com/warmlog/warmlog/internal/files/framing"
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -45,7 +47,7 @@ const (
 	maxKeyBytes, maxRowBytes = 30 + 2*maxName, 61
 )
 
-var errRecord = message.NewKind("bad-journal", "the journal record cannot be decoded")
+var errRecord = kinds.New("bad-journal", "the journal record cannot be decoded")
 
 // encode appends a header and changes until b has limit bytes. It returns the number of changes.
 func encode(b []byte, h header, changes []Change, limit int) ([]byte, int) {
@@ -128,7 +130,7 @@ func fingerprint(m *message.Message) int64 {
 		}
 	}
 	names := crc32.ChecksumIEEE(fmt.Appendf(nil, "%s/%d/%s", m.Topic, m.QueueID, source))
-	return int64(names)<<32 | int64(message.BodyCRC(m.Body))<<1 | 1
+	return int64(names)<<32 | int64(framing.BodyCRC(m.Body))<<1 | 1
 }
 
 // MessageOf returns a message with the content of a record, without its transaction state and the named properties. The

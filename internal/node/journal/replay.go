@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/store/statelog"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
@@ -278,7 +279,7 @@ func (r *replay) applyWithMessage(ctx context.Context, v *message.View, changes 
 	case isUnreadable(err) && attach >= 0:
 		r.needsSnapshot = true
 		r.suspect(changes[attach].Row.ID)
-		r.apply(changes, at, message.MinSize)
+		r.apply(changes, at, framing.MinSize)
 	case isUnreadable(err): // the message is delivered again
 		r.needsSnapshot = true
 		r.skipped++
@@ -312,11 +313,11 @@ func (s *State) recordAfter(v *message.View) (next message.View, at int64, err e
 	if err == nil || errors.Is(err, warmlog.ErrBeyond) {
 		return next, at, err
 	}
-	var head [message.BlankSize]byte
+	var head [framing.BlankSize]byte
 	if _, err := s.j.parts.ReadRaw(at, head[:]); err != nil {
 		return next, at, err
 	}
-	if size, magic := message.Size(head[:]); magic == message.MagicBlank {
+	if size, magic := framing.Size(head[:]); magic == framing.MagicBlank {
 		at += int64(size)
 		next, s.buf, err = s.j.store.Record(at, s.buf)
 	}

@@ -6,14 +6,14 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/message"
 )
 
 // trialUnit is the precision with which a trial is saved. It limits the writes of the file.
 const trialUnit = 10 * time.Second
 
-var errClockFile = message.NewKind("bad-clock-file", "the state of the clock cannot be read")
+var errClockFile = kinds.New("bad-clock-file", "the state of the clock cannot be read")
 
 // savedClock is the content of warmlog/clock. Without the file, a restart would end the trial after a step of the
 // clock, and regular restarts would keep old segments for ever: each would begin the other waits again.

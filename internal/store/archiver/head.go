@@ -10,6 +10,7 @@ import (
 	"iter"
 
 	"github.com/warmlog/warmlog/internal/files/archived"
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/record"
 	"github.com/warmlog/warmlog/internal/store/statelog"
@@ -189,7 +190,7 @@ func (a *Archiver) LastRecord() (commit, end int64) {
 }
 
 // errFile is the corruption of the file.
-var errFile = message.NewKind("bad-archive-head", "the head of the archive cannot be read")
+var errFile = kinds.New("bad-archive-head", "the head of the archive cannot be read")
 
 func (a *Archiver) file() layout.Sealed {
 	return layout.Sealed{Path: a.options.Paths.Archive(), Name: "archive", Kind: errFile}

@@ -10,11 +10,11 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/message"
 )
 
-var errManifest = message.NewKind("bad-backlog-cache", "the list of the backlog cache is corrupt")
+var errManifest = kinds.New("bad-backlog-cache", "the list of the backlog cache is corrupt")
 
 // manifest lists the runs of a closed store. An embedded consumer is repaired by a restart of its process, so the runs
 // would otherwise be lost just before they are needed.

@@ -7,6 +7,7 @@ import (
 	"os"
 
 	"github.com/cespare/xxhash/v2"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/readahead"
 	"github.com/warmlog/warmlog/message"
@@ -100,7 +101,7 @@ func (c *Cache) blockOf(ctx context.Context, group string, k key, how access) (*
 // appendRecords appends the records of the leading spans that a block has, and returns their number.
 func appendRecords(to, block []byte, spans []readahead.Span) (_ []byte, n int) {
 	for len(block) > 0 && n < len(spans) {
-		size, _ := message.Size(block) // the writer has verified each record, and the reader the block
+		size, _ := framing.Size(block) // the writer has verified each record, and the reader the block
 		record, view := block[:size], message.ViewOf(block[:size])
 		if view.PhysicalOffset() == spans[n].From && int64(size) == spans[n].Size() {
 			to, n = append(to, record...), n+1
@@ -177,6 +178,6 @@ func (c *Cache) readFile(ctx context.Context, path string, b []byte, at int64) e
 		defer direct.Close()
 		read = func(b []byte, off int64) (int, error) { return prober.ReadDirect(f, direct, nil, b, off) }
 	}
-	_, err = mapfile.DiskOf(c.store.Files).ReadAt(ctx, b, at, read)
+	_, err = c.store.Files.Disk().ReadAt(ctx, b, at, read)
 	return err
 }

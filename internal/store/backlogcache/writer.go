@@ -199,7 +199,7 @@ func (w *writer) endAndFlush(ctx context.Context) error {
 // once. Otherwise the kernel would write them later, all together, in front of the syncs of the log.
 func (w *writer) flush(ctx context.Context, n int) error {
 	c := w.cache
-	err := mapfile.DiskOf(c.store.Files).Transfer(ctx, iosched.Writes, int64(n), func(from, to int64) error {
+	err := c.store.Files.Disk().Transfer(ctx, iosched.Writes, int64(n), func(from, to int64) error {
 		if !c.isPending(w.run) {
 			return errWithdrawn
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
@@ -41,7 +42,7 @@ const (
 )
 
 // errTable is the corruption of a queue table.
-var errTable = message.NewKind("bad-queue-table", "the table of queues cannot be read")
+var errTable = kinds.New("bad-queue-table", "the table of queues cannot be read")
 
 // Table is a valid queue table.
 type Table struct {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/store/age"
 	"github.com/warmlog/warmlog/internal/store/segments"
 	"github.com/warmlog/warmlog/message"
@@ -55,12 +56,12 @@ func (w *Window) addCopiesLocked(off int64, b []byte, now int64) (newest int64) 
 	if off != w.copiedEnd {
 		w.copiedTime = 0
 	}
-	for len(b) >= message.BlankSize {
-		size, magic := message.Size(b)
-		if size < message.BlankSize || int(size) > len(b) {
+	for len(b) >= framing.BlankSize {
+		size, magic := framing.Size(b)
+		if size < framing.BlankSize || int(size) > len(b) {
 			break
 		}
-		if magic != message.MagicBlank {
+		if magic != framing.MagicBlank {
 			v, err := message.Decode(b[:size])
 			if err != nil {
 				break

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/age"
 	"github.com/warmlog/warmlog/internal/store/dedup"
@@ -189,7 +190,7 @@ func (w *twin) copy(size int) {
 		n := w.randomName()
 		data := n.record()
 		if w.random.IntN(20) == 0 {
-			message.PutBlank(data, int32(len(data)))
+			framing.PutBlank(data, int32(len(data)))
 			w.end += int64(len(data))
 		} else {
 			p := w.add(n, len(data))

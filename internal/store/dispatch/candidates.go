@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -97,7 +98,7 @@ func (c *candidateCounter) countRecord(v *message.View, pos int64) error {
 
 func (c *candidateCounter) countCorrupt(_ *message.CorruptionError, from, to int64) error {
 	c.reach(from)
-	c.nameless += (to - from) / message.MinSize
+	c.nameless += (to - from) / framing.MinSize
 	return nil
 }
 

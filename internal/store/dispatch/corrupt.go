@@ -7,6 +7,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/corrupt"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/store/indexer"
 	"github.com/warmlog/warmlog/message"
 )
@@ -62,7 +63,7 @@ func (d *Dispatcher) messagesOf(v *message.View, pos int64) (all []corrupt.Messa
 // collectLost collects entries for the messages of corrupt bytes at a physical offset, so that their queues continue
 // with the numbering of the leader. It skips those that have an entry.
 func (d *Dispatcher) collectLost(pos int64, all []corrupt.Messages) error {
-	lost := consumequeue.Entry{Offset: pos, Size: message.MinSize}.Lost()
+	lost := consumequeue.Entry{Offset: pos, Size: framing.MinSize}.Lost()
 	for _, m := range all {
 		if !consumequeue.Valid(m.Topic, m.ID) || d.tombstones.IsDeleted(m.Topic, m.ID, pos) {
 			continue
@@ -101,7 +102,7 @@ func (d *Dispatcher) MessagesIn(ctx context.Context, from, to int64, maxQueues i
 			continue // the follower finds the gap by the next records
 		}
 		first := q.FirstAt(from)
-		if n := q.FirstAt(to) - first; n > 0 && n <= (to-from)/message.MinSize {
+		if n := q.FirstAt(to) - first; n > 0 && n <= (to-from)/framing.MinSize {
 			all = append(all, corrupt.Messages{Topic: []byte(q.Topic()), ID: q.ID(), First: first, Count: n})
 		}
 	}

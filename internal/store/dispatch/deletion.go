@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/store/rewinds"
 	"github.com/warmlog/warmlog/internal/store/tombstone"
 	"github.com/warmlog/warmlog/internal/store/work"
@@ -37,12 +38,12 @@ func (d *Dispatcher) BeginGenerations(record []byte) []consumequeue.Deletion {
 // ExpectDeletions notes the deletion records among the bytes that a slave has appended. They can stay hidden for long,
 // and the slave can be promoted meanwhile.
 func (d *Dispatcher) ExpectDeletions(records []byte) {
-	for len(records) >= message.MinSize {
-		size, magic := message.Size(records)
-		if size < message.BlankSize || int(size) > len(records) {
+	for len(records) >= framing.MinSize {
+		size, magic := framing.Size(records)
+		if size < framing.BlankSize || int(size) > len(records) {
 			return
 		}
-		isRecord := magic != message.MagicBlank && size >= message.MinSize
+		isRecord := magic != framing.MagicBlank && size >= framing.MinSize
 		if head := message.ViewOf(records[:size]); isRecord && head.QueueID() == work.DeletionQueue {
 			if v, err := message.Decode(records); err == nil && v.Check() == nil { // the bytes may be listed corruption
 				d.expectDeletion(&v)

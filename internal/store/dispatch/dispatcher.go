@@ -35,6 +35,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/corrupt"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/topicwatch"
@@ -416,7 +417,7 @@ func (d *Dispatcher) collectSegment(keys indexer.Collector, from, to int64) (int
 func (d *Dispatcher) collectBytes(keys indexer.Collector, data []byte, base, pos int64) (int64, error) {
 	for pos < base+int64(len(data)) && (d.open.isOpen || !d.batch.isFull()) {
 		rest := data[pos-base:]
-		if _, magic := message.Size(rest); magic == message.MagicBlank {
+		if _, magic := framing.Size(rest); magic == framing.MagicBlank {
 			return base + d.log.SegmentSize(), nil
 		}
 		var err error

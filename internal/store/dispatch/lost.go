@@ -5,6 +5,7 @@ import (
 	"sort"
 
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -78,12 +79,12 @@ func (d *Dispatcher) nextSegment(pos int64) int64 {
 
 // isBlank reports whether a part of the log is the blank at the end of a segment.
 func (d *Dispatcher) isBlank(part Range) bool {
-	var head [message.BlankSize]byte
+	var head [framing.BlankSize]byte
 	if _, err := d.log.ReadCold(head[:], part.From); err != nil {
 		return false
 	}
-	size, magic := message.Size(head[:])
-	return magic == message.MagicBlank && int64(size) == part.To-part.From
+	size, magic := framing.Size(head[:])
+	return magic == framing.MagicBlank && int64(size) == part.To-part.From
 }
 
 // beginQueues begins the queues of which a record is the first valid one, if corrupt ones may precede it.
@@ -107,7 +108,7 @@ func (s *skippedParts) beginQueues(v *message.View) {
 // beginQueue begins a queue at its first valid record, or at the corrupt ones before it, which are marked as lost.
 func (s *skippedParts) beginQueue(q *consumequeue.Queue, first int64) {
 	var lost []consumequeue.Entry
-	for off := first - 1; off >= 0 && int64(len(lost)) < s.bytes/message.MinSize; off-- {
+	for off := first - 1; off >= 0 && int64(len(lost)) < s.bytes/framing.MinSize; off-- {
 		e, ok := s.find(q, off, int64(len(lost)))
 		if !ok {
 			break
@@ -134,8 +135,8 @@ func (s *skippedParts) find(q *consumequeue.Queue, off, later int64) (consumeque
 		return e, true
 	}
 	// A log from which nothing has expired had all messages of the queue. Their places are unknown.
-	fits := off+later < s.bytes/message.MinSize
-	return consumequeue.Entry{Offset: s.ranges[0].From, Size: message.MinSize}, fits && d.log.Min() == 0
+	fits := off+later < s.bytes/framing.MinSize
+	return consumequeue.Entry{Offset: s.ranges[0].From, Size: framing.MinSize}, fits && d.log.Min() == 0
 }
 
 // followsLastRecord reports whether a valid record after corruption continues a log that has no queue files to confirm
@@ -148,21 +149,21 @@ func (d *Dispatcher) followsLastRecord(v *message.View) bool {
 // claim them. A record counts if its magic number or its physical offset is intact.
 func (d *Dispatcher) findHeadsEnd(within Range) int64 {
 	pos := within.From
-	for !d.anyQueueFile && pos+message.MinSize <= within.To {
-		var head [message.HeaderSize]byte
+	for !d.anyQueueFile && pos+framing.MinSize <= within.To {
+		var head [framing.HeaderSize]byte
 		if _, err := d.log.ReadCold(head[:], pos); err != nil {
 			break
 		}
-		size, magic := message.Size(head[:])
-		if magic != message.MagicV1 && magic != message.MagicV2 && !message.PlausibleHead(head[:], pos) {
+		size, magic := framing.Size(head[:])
+		if magic != framing.MagicV1 && magic != framing.MagicV2 && !framing.PlausibleHead(head[:], pos) {
 			break
 		}
-		room := min(within.To, d.nextSegment(pos)-message.BlankSize) - pos
-		if room < message.MinSize {
+		room := min(within.To, d.nextSegment(pos)-framing.BlankSize) - pos
+		if room < framing.MinSize {
 			break
 		}
-		if size < message.MinSize || int64(size) > room {
-			return pos + message.MinSize // the rest goes to quarantine
+		if size < framing.MinSize || int64(size) > room {
+			return pos + framing.MinSize // the rest goes to quarantine
 		}
 		pos += int64(size)
 	}

@@ -4,7 +4,7 @@ import (
 	"iter"
 
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
-	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/internal/files/framing"
 )
 
 // SavedQueues are the queues of the last checkpoint, for a replay that begins before it. They have what the replay
@@ -83,7 +83,7 @@ func (s *savedQueues) apply(name consumequeue.Named, saved consumequeue.Bounds) 
 
 // hasSeenAllRecords reports whether the replay has read the whole log up to the saved offset, without corruption.
 func (s *savedQueues) hasSeenAllRecords() bool {
-	hasCorruptEnd := s.Dispatched-s.skipped.next >= message.MinSize
+	hasCorruptEnd := s.Dispatched-s.skipped.next >= framing.MinSize
 	return s.d.wholeLog && len(s.skipped.ranges) == 0 && !hasCorruptEnd
 }
 

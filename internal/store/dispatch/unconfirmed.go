@@ -5,8 +5,8 @@ import (
 
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/store/rewinds"
-	"github.com/warmlog/warmlog/message"
 )
 
 // unconfirmedEntry is the entry of a record whose queue offset does not continue its queue. The offset has no checksum,
@@ -85,7 +85,7 @@ func (d *Dispatcher) jumpTo(b *queueBatch, off int64, e consumequeue.Entry) bool
 		q.Rewind(off)
 	case end == 0:
 		q.Skip(off)
-	case off-end > (e.Offset-q.LastEnd())/message.MinSize:
+	case off-end > (e.Offset-q.LastEnd())/framing.MinSize:
 		return false
 	default:
 		q.Skip(off)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
 	"github.com/warmlog/warmlog/internal/store/rewinds"
@@ -101,10 +102,10 @@ func (x *Indexer) isBlank(from, to int64) bool {
 	if to%x.records.Log.SegmentSize() != 0 {
 		return false
 	}
-	_, head, err := x.records.Log.ReadRecord(from, message.BlankSize, nil)
-	if !errors.Is(err, message.ErrCorrupt) || len(head) < message.BlankSize {
+	_, head, err := x.records.Log.ReadRecord(from, framing.BlankSize, nil)
+	if !errors.Is(err, message.ErrCorrupt) || len(head) < framing.BlankSize {
 		return false
 	}
-	size, magic := message.Size(head)
-	return magic == message.MagicBlank && int64(size) == to-from
+	size, magic := framing.Size(head)
+	return magic == framing.MagicBlank && int64(size) == to-from
 }

@@ -107,7 +107,7 @@ func (x *Indexer) openWriter(ctx context.Context, start Start) error {
 	}
 	x.writer, err = keyindex.OpenWriter(x.options.Dir, end, keyindex.WriterOptions{
 		Layout: keyindex.LayoutOf(x.options.Entries), Lost: lost, MayGrow: x.options.MayGrow,
-		MaxEntries: x.options.MaxEntries, Keyless: x.addKeyless, Disk: mapfile.DiskOf(x.options.Files),
+		MaxEntries: x.options.MaxEntries, Keyless: x.addKeyless, Disk: x.options.Files.Disk(),
 	})
 	return err
 }
@@ -117,7 +117,7 @@ func (x *Indexer) fileReader(ctx context.Context) func(*os.File) io.ReaderAt {
 	if !x.records.DropBehind {
 		return nil
 	}
-	return func(f *os.File) io.ReaderAt { return mapfile.ColdReader(ctx, x.options.Files, f) }
+	return func(f *os.File) io.ReaderAt { return x.options.Files.ColdReader(ctx, f) }
 }
 
 // maxKeySearch limits the search for keys before the first index file and after the last one, in bytes of the log. It

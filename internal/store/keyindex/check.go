@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -243,7 +244,7 @@ func (f *comparison) checkSlots() error {
 }
 
 // mismatch reports a position in the next entry, and ends the check of the current file.
-func (c *Checker) mismatch(at int64, kind *message.Kind, format string, args ...any) {
+func (c *Checker) mismatch(at int64, kind *kinds.Kind, format string, args ...any) {
 	f := c.cur
 	c.cur = nil
 	c.fail(f.file, f.corruption(f.Layout.EntryAt(f.next)+at, kind, format, args...))

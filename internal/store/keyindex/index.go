@@ -13,21 +13,23 @@ import (
 	"syscall"
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/message"
 )
 
 // The kinds of corruption of an index file.
 var (
-	ErrLayout     = message.NewKind("index-layout", "the size of the index file does not match any number of slots and entries")
-	ErrShort      = message.NewKind("index-short", "the index file is truncated")
-	ErrHeader     = message.NewKind("index-header", "the header of the index file does not match its entries")
-	ErrSlot       = message.NewKind("index-slot", "the slot does not hold the newest entry of its chain")
-	ErrChain      = message.NewKind("index-chain", "the entry does not link to the previous one of its chain")
-	ErrPlace      = message.NewKind("index-place", "the offset in the entry is outside the range of its file, or out of order")
-	ErrNoRecord   = message.NewKind("index-no-record", "no record begins at the offset in the entry")
-	ErrWrongKey   = message.NewKind("index-wrong-key", "the record of the entry does not have this key")
-	ErrMissingKey = message.NewKind("index-missing-key", "a key of a record within the file's range has no entry")
-	ErrTime       = message.NewKind("index-time", "the time in the entry does not match its record")
+	ErrLayout = kinds.New("index-layout",
+		"the size of the index file does not match any number of slots and entries")
+	ErrShort      = kinds.New("index-short", "the index file is truncated")
+	ErrHeader     = kinds.New("index-header", "the header of the index file does not match its entries")
+	ErrSlot       = kinds.New("index-slot", "the slot does not hold the newest entry of its chain")
+	ErrChain      = kinds.New("index-chain", "the entry does not link to the previous one of its chain")
+	ErrPlace      = kinds.New("index-place", "the offset in the entry is outside the range of its file, or out of order")
+	ErrNoRecord   = kinds.New("index-no-record", "no record begins at the offset in the entry")
+	ErrWrongKey   = kinds.New("index-wrong-key", "the record of the entry does not have this key")
+	ErrMissingKey = kinds.New("index-missing-key", "a key of a record within the file's range has no entry")
+	ErrTime       = kinds.New("index-time", "the time in the entry does not match its record")
 )
 
 // Index reads the index files of a store. It keeps no file open and need not be closed.
@@ -181,7 +183,7 @@ func (f *file) close() {
 }
 
 // corruption returns the error for a position in the file.
-func (f *file) corruption(at int64, kind *message.Kind, format string, args ...any) error {
+func (f *file) corruption(at int64, kind *kinds.Kind, format string, args ...any) error {
 	return &message.CorruptionError{File: f.Path, Offset: at, Err: fmt.Errorf("%w: "+format, append([]any{kind}, args...)...)}
 }
 

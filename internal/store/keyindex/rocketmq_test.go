@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
 	"github.com/warmlog/warmlog/internal/testing/fixtures"
@@ -47,8 +48,8 @@ func readLog(t *testing.T, dir string) *log {
 		if i == 0 {
 			l.min, l.end = base, base
 		}
-		for at := int64(0); at+message.BlankSize <= int64(len(b)); {
-			if _, magic := message.Size(b[at:]); magic == message.MagicBlank {
+		for at := int64(0); at+framing.BlankSize <= int64(len(b)); {
+			if _, magic := framing.Size(b[at:]); magic == framing.MagicBlank {
 				l.end = base + int64(len(b))
 				break
 			}

@@ -13,6 +13,7 @@ import (
 	"fmt"
 
 	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/readahead"
 	"github.com/warmlog/warmlog/internal/store/rewinds"
 	"github.com/warmlog/warmlog/message"
@@ -77,11 +78,11 @@ func (s *Source) At(ctx context.Context, off int64, buf []byte) (message.View, [
 
 // IsBlank reports whether bytes at a physical offset begin the blank at the end of their segment.
 func (s *Source) IsBlank(off int64, b []byte) bool {
-	if len(b) < message.BlankSize {
+	if len(b) < framing.BlankSize {
 		return false
 	}
-	size, magic := message.Size(b)
-	return magic == message.MagicBlank && (off+int64(size))%s.Log.SegmentSize() == 0
+	size, magic := framing.Size(b)
+	return magic == framing.MagicBlank && (off+int64(size))%s.Log.SegmentSize() == 0
 }
 
 // readVerified is [commitlog.Log.ReadRecord] that also compares checksums. If only those fail, the view is valid.

@@ -4,13 +4,13 @@ import (
 	"fmt"
 
 	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
-	"github.com/warmlog/warmlog/message"
 )
 
 // errTornBatch is the reason for the end of a log whose last batch lacks records.
-var errTornBatch = message.NewKind("torn-batch", "the last batch is incomplete")
+var errTornBatch = kinds.New("torn-batch", "the last batch is incomplete")
 
 // newHorizon returns the horizon of a scan. It applies the scan's own rules for the end of the log.
 func (s *logScan) newHorizon() *dispatch.Horizon {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/store/checkpoint"
@@ -221,5 +222,5 @@ func isUnwritten(log *commitlog.Log, off int64) bool {
 // noRecordEndsAt reports whether no record can end at a physical offset, because too many zeros precede it. The end of
 // a segment can follow a blank.
 func noRecordEndsAt(log *commitlog.Log, off int64) bool {
-	return off%log.SegmentSize() != 0 && isUnwritten(log, off-message.BlankSize)
+	return off%log.SegmentSize() != 0 && isUnwritten(log, off-framing.BlankSize)
 }

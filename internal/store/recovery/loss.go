@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/message"
 )
@@ -14,7 +15,7 @@ import (
 // Loss is a part of the log that is missing although retention has not deleted it. It is an [ErrLogMissing].
 type Loss struct {
 	From, To int64 // physical offsets; To is 0 if it is unknown
-	Kind     *message.Kind
+	Kind     *kinds.Kind
 	AtFront  bool // no segment precedes it
 }
 

@@ -10,13 +10,14 @@ import (
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/commitlog"
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/pipeline"
 	"github.com/warmlog/warmlog/message"
 )
 
 // errLostEnd is the corruption of a log that ends before the durable offset of the state file.
-var errLostEnd = message.NewKind("lost-end", "the log ends here, but it was longer before")
+var errLostEnd = kinds.New("lost-end", "the log ends here, but it was longer before")
 
 // maxReported limits Result.Corrupt. Readers find the other corrupt records.
 const maxReported = 1 << 12

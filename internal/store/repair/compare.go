@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -31,12 +32,12 @@ type excerpt struct {
 // end within them.
 func parse(base int64, b []byte, segmentSize int64, isValid func(pos int64) bool) *excerpt {
 	x := &excerpt{base: base, b: b}
-	for pos := base; pos+message.BlankSize <= x.end(); {
+	for pos := base; pos+framing.BlankSize <= x.end(); {
 		rest, left := b[pos-base:], segmentSize-pos%segmentSize
-		size, magic := message.Size(rest)
-		found := item{span{pos, pos + int64(size)}, magic == message.MagicBlank}
+		size, magic := framing.Size(rest)
+		found := item{span{pos, pos + int64(size)}, magic == framing.MagicBlank}
 		v, err := message.Decode(rest)
-		fits := int64(size) <= left-message.BlankSize
+		fits := int64(size) <= left-framing.BlankSize
 		switch {
 		case found.isBlank && int64(size) == left, fits && err == message.ErrTruncated && isValid(pos):
 			x.items = append(x.items, found)
@@ -113,7 +114,7 @@ func compare(ours, theirs *excerpt, segmentSize int64, prefer judge) (comparison
 			case bytes.Equal(a, b):
 				equal++
 			case next.isBlank: // its content is undefined, but this engine writes zeros
-				if len(bytes.TrimRight(b[message.BlankSize:], "\x00")) == 0 {
+				if len(bytes.TrimRight(b[framing.BlankSize:], "\x00")) == 0 {
 					c.add(patch{span: next.span}, segmentSize)
 				}
 			case p.swapped().hasGarbledEnd():
@@ -198,7 +199,7 @@ func (p pair) hasGarbledEnd() bool {
 		return true
 	}
 	end := p.a.items[p.i].to
-	head := span{end, end + message.BlankSize}
+	head := span{end, end + framing.BlankSize}
 	// One random byte can be right by chance.
 	crosses := !bytes.Equal(a.Raw()[size-2:], b.Raw()[size-2:]) && !bytes.Equal(p.a.bytes(head), p.b.bytes(head))
 	return crosses && !p.a.isFollowed(p.i) && p.b.isFollowed(p.j)
@@ -236,5 +237,5 @@ func (p pair) decide(prefer judge) int {
 // hasRecordCRC reports whether a checksum covers all of a valid record.
 func hasRecordCRC(v *message.View) bool {
 	p := v.Properties()
-	return len(p) >= message.PropCRCSize && bytes.HasPrefix(p[len(p)-message.PropCRCSize:], []byte(message.PropCRC))
+	return len(p) >= framing.PropCRCSize && bytes.HasPrefix(p[len(p)-framing.PropCRCSize:], []byte(message.PropCRC))
 }

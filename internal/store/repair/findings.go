@@ -6,8 +6,8 @@ import (
 	"os"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/message"
 )
 
 // A verification has no lock of the store, and can run in another process. It leaves the physical offsets of corrupt
@@ -16,7 +16,7 @@ import (
 // findingsInterval is the interval at which a store looks for that file.
 const findingsInterval = time.Second
 
-var errFindings = message.NewKind("bad-findings", "the findings of a verification cannot be read")
+var errFindings = kinds.New("bad-findings", "the findings of a verification cannot be read")
 
 func findingsFile(paths layout.Store) layout.Sealed {
 	return layout.Sealed{Path: paths.Findings(), Name: "offsets", Kind: errFindings}

@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/corrupt"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/repair"
@@ -345,7 +346,7 @@ func TestTruncationAfterCorruptBlank(t *testing.T) {
 	slave := newMaster(t).slaveUpTo(records)
 	must(t, slave.Dispatch(t.Context()))
 	i, _ := slices.BinarySearch(slave.at, segmentSize)
-	size, _ := message.Size(slave.intact[slave.at[i-1]:])
+	size, _ := framing.Size(slave.intact[slave.at[i-1]:])
 	slave.flip(slave.at[i-1] + int64(size) + 5)
 	must(t, parts.Of(slave).Truncate(t.Context(), segmentSize))
 }

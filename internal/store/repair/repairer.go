@@ -29,6 +29,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/files/corrupt"
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/internal/store/checkpoint"
 	"github.com/warmlog/warmlog/internal/store/dispatch"
 	"github.com/warmlog/warmlog/internal/store/health"
@@ -186,7 +187,7 @@ func signal(c chan<- struct{}) {
 	}
 }
 
-var errListed = message.NewKind("unrepaired", "the record is corrupt, and not repaired yet")
+var errListed = kinds.New("unrepaired", "the record is corrupt, and not repaired yet")
 
 // Describe returns the error of a listed range.
 func Describe(log *commitlog.Log, listed corrupt.Range) *message.CorruptionError {

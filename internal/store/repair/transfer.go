@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/files/corrupt"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -51,8 +52,8 @@ func (r *Repairer) Validate(received corrupt.Range) error {
 	base := received.From - received.From%size
 	left := base + size - received.To
 	valid := received.From >= 0 && base <= received.Previous && received.Previous <= received.From &&
-		received.From < received.To && received.Size() >= message.BlankSize && (left == 0 || left >= message.BlankSize)
-	room := received.Size() / message.MinSize
+		received.From < received.To && received.Size() >= framing.BlankSize && (left == 0 || left >= framing.BlankSize)
+	room := received.Size() / framing.MinSize
 	var sum int64 // a record can be in several queues, whose names it then contains
 	for _, m := range received.Messages {
 		sum += m.Count
@@ -77,7 +78,7 @@ func (r *Repairer) Import(ctx context.Context, received corrupt.Range, b []byte)
 			commitlog.ErrDiscontinuous, len(b), received.From, end)
 	}
 	if received.To%size == 0 && received.Size() > maxZeros {
-		b = padded(b, message.BlankSize)
+		b = padded(b, framing.BlankSize)
 	} else {
 		b = padded(b, received.Size())
 	}
@@ -118,7 +119,7 @@ func (r *Repairer) Salvage(ctx context.Context, off int64, b []byte) (int, error
 
 // beginsWithBlank reports whether bytes begin with a blank. If that is invalid, the leader may have smaller segments.
 func beginsWithBlank(b []byte) bool {
-	return len(b) >= message.BlankSize && binary.BigEndian.Uint32(b[4:]) == message.MagicBlank
+	return len(b) >= framing.BlankSize && binary.BigEndian.Uint32(b[4:]) == framing.MagicBlank
 }
 
 func isNeverValid(int64) bool { return false }

@@ -27,7 +27,7 @@ func (c *copier) openCold(path string) (coldFile, error) {
 	if err != nil {
 		return coldFile{}, err
 	}
-	return coldFile{mapfile.ColdReader(c.ctx, c.Files, f), f}, nil
+	return coldFile{c.Files.ColdReader(c.ctx, f), f}, nil
 }
 
 // copyData copies the written parts of the first n bytes of a file. They are reflinks where possible.
@@ -75,7 +75,7 @@ func (c *copier) copyPiece(to *os.File, from coldFile, at, n int64) error {
 	if bytes.Count(c.buffer[:got], []byte{0}) == got { // a hole that the file system has not reported
 		return nil
 	}
-	return mapfile.DiskOf(c.Files).Transfer(c.ctx, iosched.Writes, int64(got), func(begin, end int64) error {
+	return c.Files.Disk().Transfer(c.ctx, iosched.Writes, int64(got), func(begin, end int64) error {
 		if _, err := to.WriteAt(c.buffer[begin:end], at+begin); err != nil {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/message"
 )
@@ -167,10 +168,10 @@ func (c *copier) findLostRecord(previous segmentFile, path string) (int64, error
 // compareRecords is findLostRecord for the first n bytes of two open files. Bytes outside of valid records may differ:
 // a sound source heals a corrupt copy.
 func (c *copier) compareRecords(was, is coldFile, base, n int64) (int64, error) {
-	n = min(n, fsutil.DataEnd(was.file, n)+message.MinSize) // a record can end with zeros
+	n = min(n, fsutil.DataEnd(was.file, n)+framing.MinSize) // a record can end with zeros
 	old := bufio.NewReaderSize(io.NewSectionReader(was, 0, n), piece)
 	next := bufio.NewReaderSize(io.NewSectionReader(is, 0, n), piece)
-	for at := int64(0); at+message.MinSize <= n; {
+	for at := int64(0); at+framing.MinSize <= n; {
 		record, step, err := peekRecord(old, was, base, at, n)
 		if err = errors.Join(err, c.ctx.Err()); err != nil {
 			return 0, err
@@ -197,13 +198,13 @@ func (c *copier) compareRecords(was, is coldFile, base, n int64) (int64, error) 
 // peekRecord returns the bytes at a position of a segment, and their number, if they look like a record. Otherwise it
 // returns the distance to the next place where one may begin. r reads the file from that position up to n.
 func peekRecord(r *bufio.Reader, f coldFile, base, at, n int64) (record []byte, step int, err error) {
-	head, err := r.Peek(int(min(message.HeaderSize, n-at)))
+	head, err := r.Peek(int(min(framing.HeaderSize, n-at)))
 	if err != nil {
 		return nil, 0, fmt.Errorf("%s: byte %d: %w", f.file.Name(), at, err)
 	}
-	size, _ := message.Size(head)
-	plausible := len(head) < message.HeaderSize || message.PlausibleHead(head, base+at)
-	if plausible && size >= message.MinSize && int64(size) <= n-at {
+	size, _ := framing.Size(head)
+	plausible := len(head) < framing.HeaderSize || framing.PlausibleHead(head, base+at)
+	if plausible && size >= framing.MinSize && int64(size) <= n-at {
 		record, err = peekAt(r, f, at, int(size))
 		return record, int(size), err
 	}

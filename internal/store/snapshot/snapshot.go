@@ -24,9 +24,9 @@ import (
 	"path/filepath"
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
-	"github.com/warmlog/warmlog/message"
 )
 
 // Source is the store to copy.
@@ -55,7 +55,7 @@ type marker struct {
 }
 
 var (
-	errMarker  = message.NewKind("bad-snapshot", "the description of the snapshot cannot be read")
+	errMarker  = kinds.New("bad-snapshot", "the description of the snapshot cannot be read")
 	errChanged = errors.New("the log was truncated, or a segment was deleted during the copy")
 )
 

@@ -6,12 +6,12 @@ import (
 	"io/fs"
 	"maps"
 
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/message"
 )
 
 // errFile is the corruption of the file.
-var errFile = message.NewKind("bad-sources", "the list of nodes with older messages cannot be read")
+var errFile = kinds.New("bad-sources", "the list of nodes with older messages cannot be read")
 
 // saved is the value in warmlog/sources: see [layout.Sealed].
 type saved struct {

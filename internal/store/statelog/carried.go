@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/record"
 	"github.com/warmlog/warmlog/internal/store/work"
@@ -26,7 +27,7 @@ var carriedQueues = [...]int32{work.SettingsQueue, work.OffsetQueue}
 // maxCarried limits the records in one file to about 100,000 commits. A node saves its offsets every five seconds.
 const maxCarried = 16 << 20
 
-var errCarried = message.NewKind("bad-carried", "the records that were carried forward cannot be read")
+var errCarried = kinds.New("bad-carried", "the records that were carried forward cannot be read")
 
 // carried is the value in a file: see [layout.Sealed].
 type carried struct {

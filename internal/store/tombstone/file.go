@@ -11,8 +11,8 @@ import (
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/message"
 )
 
 // The file warmlog/deleted is a [layout.Amendable]:
@@ -22,7 +22,7 @@ import (
 // An amendment is such a list, too. It replaces the tombstones of its queues, or removes them with the position -1.
 
 // errCorrupt is the corruption of the file.
-var errCorrupt = message.NewKind("bad-deleted", "the list of deleted queues cannot be read")
+var errCorrupt = kinds.New("bad-deleted", "the list of deleted queues cannot be read")
 
 // entry is a tombstone in the file.
 type entry struct {

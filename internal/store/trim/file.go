@@ -6,6 +6,7 @@ import (
 	"io/fs"
 
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/kinds"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/statelog"
 	"github.com/warmlog/warmlog/message"
@@ -16,7 +17,7 @@ import (
 // counts only while the log has exactly that record, and may be removed at any time.
 
 // errFile is the corruption of the file.
-var errFile = message.NewKind("bad-floors", "the list of trimmed queues cannot be read")
+var errFile = kinds.New("bad-floors", "the list of trimmed queues cannot be read")
 
 // saved is the value in the file: see [layout.Sealed].
 type saved struct {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/headers"
 	"github.com/warmlog/warmlog/message"
 )
@@ -84,7 +85,7 @@ func dropInformative(m *message.Message, withCRC bool) (_ *message.Message, exce
 	m = withHeadersAsProperty(m)
 	excess = PropertyBytes(m) - message.MaxProperties
 	if withCRC {
-		excess += message.PropCRCSize
+		excess += framing.PropCRCSize
 	}
 	if excess <= 0 {
 		return m, excess

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 )
@@ -53,12 +54,12 @@ func readLog(s *warmlog.Store) (log []Record, err error) {
 		at += n
 	}
 	for len(raw) > 0 {
-		size, magic := message.Size(raw)
-		if size < message.BlankSize || int(size) > len(raw) {
+		size, magic := framing.Size(raw)
+		if size < framing.BlankSize || int(size) > len(raw) {
 			return nil, fmt.Errorf("a record has %d of the last %d bytes", size, len(raw))
 		}
 		b := raw[:size]
-		if raw = raw[size:]; magic == message.MagicBlank {
+		if raw = raw[size:]; magic == framing.MagicBlank {
 			continue
 		}
 		v, err := message.Decode(b)

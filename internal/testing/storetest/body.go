@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/cespare/xxhash/v2"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -37,7 +38,7 @@ func (s *Store) Leave(topic string, id int32, n int64) Record {
 	s.t.Helper()
 	least := int64(len(s.encode(nil, s.Message(topic, id, 0))))
 	size := s.log.left() - n - least
-	if n < message.BlankSize || size < 0 {
+	if n < framing.BlankSize || size < 0 {
 		s.t.Fatalf("storetest: %d of %d bytes cannot be left", n, s.log.left())
 	}
 	return s.Put(s.Message(topic, id, int(size)))

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
 	"github.com/warmlog/warmlog/message"
@@ -101,8 +102,8 @@ func (s *Store) Dir() string { return string(s.Paths) }
 func (s *Store) Put(m *message.Message) Record {
 	q := s.queue(m.Topic, m.QueueID)
 	s.rec = s.encode(s.rec[:0], m)
-	if n := int64(len(s.rec)); n+message.BlankSize > s.log.left() {
-		if n+message.BlankSize > s.log.size {
+	if n := int64(len(s.rec)); n+framing.BlankSize > s.log.left() {
+		if n+framing.BlankSize > s.log.size {
 			s.t.Fatalf("storetest: a record of %d bytes in segments of %d", n, s.log.size)
 		}
 		s.Blank()
@@ -164,13 +165,13 @@ func (s *Store) Left() int64 { return s.log.left() }
 func (s *Store) Blank() {
 	s.t.Helper()
 	left := s.log.left()
-	if left < message.BlankSize {
+	if left < framing.BlankSize {
 		s.t.Fatalf("storetest: %d bytes left for a blank", left)
 	}
-	var b [message.BlankSize]byte
-	message.PutBlank(b[:], int32(left))
+	var b [framing.BlankSize]byte
+	framing.PutBlank(b[:], int32(left))
 	s.check(s.log.write(b[:]))
-	s.check(s.log.skip(left - message.BlankSize))
+	s.check(s.log.skip(left - framing.BlankSize))
 }
 
 // StartQueue starts the numbering of a queue at an offset, before its first message. It fills the entries before it as

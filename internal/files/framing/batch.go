@@ -1,4 +1,4 @@
-package message
+package framing
 
 // All records of a batch but the last carry a mark, in the top byte of the prepared transaction offset. RocketMQ's
 // broker and clients decode that field and never use it. Unlike SysFlag, it is not copied to the retry or delivery of a
@@ -15,16 +15,16 @@ const (
 )
 
 // preparedField returns the stored bytes of the prepared transaction offset.
-func (v *View) preparedField() uint64 {
-	at := bodyAt(v.SysFlag()) - 12
-	if at+8 > len(v.raw) {
+func preparedField(rec []byte) uint64 {
+	at := BodyAt(sysFlagOf(rec)) - 12
+	if at+8 > len(rec) {
 		return 0
 	}
-	return be.Uint64(v.raw[at:])
+	return be.Uint64(rec[at:])
 }
 
-// withoutMark returns the prepared transaction offset that a field holds.
-func withoutMark(field uint64) int64 {
+// WithoutMark returns the prepared transaction offset that a field holds.
+func WithoutMark(field uint64) int64 {
 	switch field >> markShift {
 	case markWithPosition:
 		return 0
@@ -41,28 +41,29 @@ func positionMark(physicalOffset int64) uint64 {
 	return markWithPosition<<markShift | uint64(physicalOffset)&belowMark
 }
 
-// BatchContinues reports whether the next record of the log belongs to the same batch. It is false for the last record
-// of a batch, and for a message that was appended alone.
-func (v *View) BatchContinues() bool {
-	field := v.preparedField()
-	return field != 0 && (field>>markShift == markWithOffset || field == positionMark(v.PhysicalOffset()))
+// PreparedOffset returns the prepared transaction offset of a record, without its mark.
+func PreparedOffset(rec []byte) int64 { return WithoutMark(preparedField(rec)) }
+
+// BatchContinues reports whether a record has the mark.
+func BatchContinues(rec []byte) bool {
+	field := preparedField(rec)
+	return field != 0 &&
+		(field>>markShift == markWithOffset || field == positionMark(int64(be.Uint64(rec[AtPhysical:]))))
 }
 
-// CanContinueBatch reports whether [ContinueBatch] can mark a record of [AppendRecord]: its prepared transaction offset
-// must fit into 56 bits with its sign.
+// CanContinueBatch reports whether [ContinueBatch] can mark a record of message.AppendRecord: its prepared transaction
+// offset must fit into 56 bits with its sign.
 func CanContinueBatch(rec []byte) bool {
-	v := View{rec}
-	field := v.preparedField()
-	return signExtended(field) == withoutMark(field)
+	field := preparedField(rec)
+	return signExtended(field) == WithoutMark(field)
 }
 
-// ContinueBatch marks a record of [AppendRecord] as followed by another one of its batch. The caller calls [Stamp]
-// afterwards, with the same physical offset.
+// ContinueBatch marks a record of message.AppendRecord as followed by another one of its batch. The caller calls
+// message.Stamp afterwards, with the same physical offset.
 func ContinueBatch(rec []byte, physicalOffset int64) {
-	v := View{rec}
 	field := positionMark(physicalOffset)
-	if given := v.PreparedTransactionOffset(); given != 0 {
+	if given := PreparedOffset(rec); given != 0 {
 		field = markWithOffset<<markShift | uint64(given)&belowMark
 	}
-	be.PutUint64(rec[bodyAt(v.SysFlag())-12:], field)
+	be.PutUint64(rec[BodyAt(sysFlagOf(rec))-12:], field)
 }
