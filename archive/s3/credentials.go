@@ -30,13 +30,11 @@ type timeouts struct {
 var defaultTimeouts = timeouts{process: time.Minute, pipe: 5 * time.Second}
 
 // findKeys asks the sources in the comment of the package. The chain of minio-go would hide their errors, go on with
-// another identity or with none, and ignore AWS_EC2_METADATA_DISABLED.
+// another identity or with none, and ignore AWS_EC2_METADATA_DISABLED. That of the AWS SDK prefers a web identity to
+// the profile, assumes the profile's role_arn, and passes a credential_process to a shell without its outer quotes.
 func findKeys(o Options, limits timeouts) (credentials.Value, error) {
 	if o.AccessKey != "" {
-		return credentials.Value{
-			AccessKeyID: o.AccessKey, SecretAccessKey: o.SecretKey, SessionToken: o.SessionToken,
-			SignerType: credentials.SignatureV4,
-		}, nil
+		return staticKeys(o.AccessKey, o.SecretKey, o.SessionToken), nil
 	}
 	keys, err := ask(new(credentials.EnvAWS), o, lookupTimeout)
 	if err != nil || keys.AccessKeyID+keys.SecretAccessKey != "" {
@@ -47,6 +45,12 @@ func findKeys(o Options, limits timeouts) (credentials.Value, error) {
 		return keys, err
 	}
 	return roleKeys(o)
+}
+
+func staticKeys(id, secret, token string) credentials.Value {
+	return credentials.Value{
+		AccessKeyID: id, SecretAccessKey: secret, SessionToken: token, SignerType: credentials.SignatureV4,
+	}
 }
 
 func roleKeys(o Options) (credentials.Value, error) {

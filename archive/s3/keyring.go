@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"golang.org/x/sync/singleflight"
 )
 
 // recheckAfter is the time after which keys without an expiry are read again, or a failed renewal is repeated.
@@ -32,14 +33,12 @@ var errNoKeys = errors.New("found no credentials")
 type keyring struct {
 	find     func() (credentials.Value, error)
 	signing  *credentials.Credentials // the view of minio-go; its lock comes before mu
-	searches atomic.Int32             // calls of find that have not returned
+	renewals singleflight.Group
+	searches atomic.Int32 // calls of find that have not returned
 
 	mu           sync.Mutex
 	keys, former credentials.Value
 	renewAt      time.Time
-	renewal      chan struct{} // closed at its end; nil if none runs
-	err          error         // of the last renewal
-	changed      bool          // since minio-go has retrieved the keys
 }
 
 func newKeyring(o Options) *keyring {
@@ -56,12 +55,10 @@ func (k *keyring) prepare(ctx context.Context) error {
 	k.mu.Lock()
 	expired := !k.keys.Expiration.IsZero() && time.Now().After(k.keys.Expiration)
 	valid := k.keys.AccessKeyID != "" && !expired
-	due := !valid || time.Now().After(k.renewAt)
-	if due && k.renewal == nil {
-		k.renewal = make(chan struct{})
-		go k.renew()
+	var renewal <-chan singleflight.Result
+	if !valid || time.Now().After(k.renewAt) {
+		renewal = k.renewals.DoChan("", func() (any, error) { return nil, k.renew() })
 	}
-	renewal := k.renewal
 	k.mu.Unlock()
 	if valid {
 		return nil
@@ -69,11 +66,9 @@ func (k *keyring) prepare(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		return ctx.Err()
-	case <-renewal:
+	case result := <-renewal:
+		return result.Err
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.err
 }
 
 // search calls find, and abandons that call after renewalTimeout, so that the next renewal can run. A late result is
@@ -100,7 +95,7 @@ func (k *keyring) search() (credentials.Value, error) {
 	}
 }
 
-func (k *keyring) renew() {
+func (k *keyring) renew() error {
 	keys, err := k.search()
 	incomplete := keys.AccessKeyID == "" || keys.SecretAccessKey == ""
 	if err == nil && incomplete {
@@ -108,16 +103,15 @@ func (k *keyring) renew() {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	close(k.renewal)
-	k.renewal, k.renewAt = nil, time.Now().Add(recheckAfter)
+	k.renewAt = time.Now().Add(recheckAfter)
 	if err != nil {
-		k.err = fmt.Errorf("%w: %w", errNoKeys, err)
-		return
+		return fmt.Errorf("%w: %w", errNoKeys, err)
 	}
-	k.former, k.keys, k.changed, k.err = k.keys, keys, true, nil
+	k.former, k.keys = k.keys, keys
 	if !keys.Expiration.IsZero() {
 		k.renewAt = time.Now().Add(time.Until(keys.Expiration) / 2)
 	}
+	return nil
 }
 
 // redact removes the credentials from a text. A request that still runs can have the former ones.
@@ -139,7 +133,6 @@ func (k *keyring) redact(text string) string {
 func (k *keyring) Retrieve() (credentials.Value, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.changed = false
 	return k.keys, nil
 }
 
@@ -147,8 +140,5 @@ func (k *keyring) RetrieveWithCredContext(*credentials.CredContext) (credentials
 	return k.Retrieve()
 }
 
-func (k *keyring) IsExpired() bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.changed
-}
+// IsExpired makes minio-go retrieve the keys for each request.
+func (k *keyring) IsExpired() bool { return true }

@@ -38,10 +38,9 @@ func processKeys(command []string, limits timeouts) (credentials.Value, error) {
 		return credentials.Value{}, errors.New("its credential_process must print a JSON object with AccessKeyId " +
 			"and SecretAccessKey, and any Expiration as in RFC 3339")
 	}
-	return credentials.Value{
-		AccessKeyID: answer.AccessKeyID, SecretAccessKey: answer.SecretAccessKey, SessionToken: answer.SessionToken,
-		Expiration: answer.Expiration, SignerType: credentials.SignatureV4,
-	}, nil
+	keys := staticKeys(answer.AccessKeyID, answer.SecretAccessKey, answer.SessionToken)
+	keys.Expiration = answer.Expiration
+	return keys, nil
 }
 
 // runProcess returns the standard output of a command. It kills the process and its children at the end of the context,

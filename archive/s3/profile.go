@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"gopkg.in/ini.v1"
@@ -19,7 +19,6 @@ const (
 	accessKeySetting = "aws_access_key_id"
 	secretKeySetting = "aws_secret_access_key"
 	tokenSetting     = "aws_session_token"
-	processSetting   = "credential_process"
 )
 
 var signOnSettings = []string{"sso_role_name", "sso_session", "sso_start_url", "sso_account_id", "sso_region"}
@@ -46,49 +45,34 @@ func profileKeys(o Options, limits timeouts) (credentials.Value, error) {
 // resolveProfile prefers keys to a single sign-on, and that to a credential_process, as minio-go does. It leaves only
 // the sign-on to that library, which cannot end a process, and neither accepts quotes nor a command without arguments.
 func resolveProfile(name string, o Options, limits timeouts) (keys credentials.Value, err error) {
-	files, err := readSharedFiles()
-	if err != nil {
+	config, configErr := readSharedFile("AWS_CONFIG_FILE", "config")
+	secrets, secretsErr := readSharedFile("AWS_SHARED_CREDENTIALS_FILE", "credentials")
+	if err := cmp.Or(configErr, secretsErr); err != nil {
 		return keys, err
 	}
-	profile, err := files.profile(name, ini.LoadOptions{})
-	if err != nil {
-		return keys, err
-	}
-	value := func(setting string) string { return profile.Key(setting).String() }
-	has := func(setting string) bool { return value(setting) != "" }
+	settings, err := readProfile(name, config, secrets, ini.LoadOptions{})
+	id, secret := settings[accessKeySetting], settings[secretKeySetting]
 	switch {
-	case has(accessKeySetting) != has(secretKeySetting):
+	case err != nil:
+		return keys, err
+	case (id == "") != (secret == ""):
 		return keys, errors.New("it has only one of " + accessKeySetting + " and " + secretKeySetting)
-	case has(accessKeySetting):
-		return credentials.Value{
-			AccessKeyID: value(accessKeySetting), SecretAccessKey: value(secretKeySetting),
-			SessionToken: value(tokenSetting), SignerType: credentials.SignatureV4,
-		}, nil
-	case slices.ContainsFunc(signOnSettings, has):
+	case id != "":
+		return staticKeys(id, secret, settings[tokenSetting]), nil
+	case slices.ContainsFunc(signOnSettings, func(setting string) bool { return settings[setting] != "" }):
 		if keys, err = ask(&credentials.FileAWSCredentials{Profile: name}, o, lookupTimeout); err != nil {
 			// The error of minio-go quotes the answer of the portal, which can have the token.
 			return keys, errors.New("its single sign-on has failed: check its settings, and run aws sso login")
 		}
 		return keys, nil
-	case strings.TrimSpace(value(processSetting)) == "":
-		return keys, nil
 	}
-	verbatim, err := files.profile(name, ini.LoadOptions{IgnoreInlineComment: true, PreserveSurroundedQuote: true})
-	if err != nil {
-		return keys, err
+	// By default the parser removes quotes around a whole value, and cuts it at a # or ; even within quotes.
+	verbatim := ini.LoadOptions{IgnoreInlineComment: true, PreserveSurroundedQuote: true}
+	settings, err = readProfile(name, config, secrets, verbatim)
+	if command := parseCommand(settings["credential_process"]); len(command) > 0 {
+		return processKeys(command, limits)
 	}
-	return processKeys(parseCommand(value(processSetting), verbatim.Key(processSetting).String()), limits)
-}
-
-// sharedFiles holds the contents of the two files of AWS. A missing file is empty.
-type sharedFiles struct{ config, credentials []byte }
-
-func readSharedFiles() (files sharedFiles, err error) {
-	if files.config, err = readSharedFile("AWS_CONFIG_FILE", "config"); err != nil {
-		return files, err
-	}
-	files.credentials, err = readSharedFile("AWS_SHARED_CREDENTIALS_FILE", "credentials")
-	return files, err
+	return keys, err
 }
 
 // readSharedFile reads the file that a variable names, or else the one with the given name in ~/.aws.
@@ -111,61 +95,29 @@ func readSharedFile(variable, name string) ([]byte, error) {
 	return nil, errBadFile
 }
 
-// profile merges the files, and returns one profile. The credentials file overrides the config file.
-func (f sharedFiles) profile(name string, options ini.LoadOptions) (*ini.Section, error) {
-	config, configErr := ini.LoadSources(options, f.config)
-	secrets, secretsErr := ini.LoadSources(options, f.credentials)
+// readProfile returns the settings of a profile. Those of the credentials file override those of the config file, whose
+// sections are named [profile NAME]. Only the default profile may also be [default] there, if the long form is missing.
+func readProfile(name string, configText, secretsText []byte, options ini.LoadOptions) (map[string]string, error) {
+	config, configErr := ini.LoadSources(options, configText)
+	secrets, secretsErr := ini.LoadSources(options, secretsText)
 	if configErr != nil || secretsErr != nil {
 		return nil, errBadFile
 	}
-	// All profiles are merged, because the parser lets a profile such as a.b inherit the settings of a.
-	profiles := configProfiles(config)
-	for _, section := range secrets.Sections() {
-		if section.Name() != ini.DefaultSection && !strings.HasPrefix(section.Name(), "profile ") {
-			profiles[section.Name()] = override(profiles, section)
-		}
+	section := "profile " + name
+	if name == "default" && !config.HasSection(section) {
+		section = name
 	}
-	merged := ini.Empty()
-	for profile, settings := range profiles {
-		section := merged.Section(profile)
-		for _, setting := range settings {
-			if _, err := section.NewKey(setting.Name(), setting.Value()); err != nil {
-				return nil, errBadFile
-			}
-		}
-	}
-	if _, found := profiles[name]; !found {
+	if !config.HasSection(section) && !secrets.HasSection(name) {
 		return nil, errNoProfile
 	}
-	return merged.Section(name), nil
-}
-
-// configProfiles returns the settings of each profile in the config file. Its sections are named [profile NAME]. Only
-// the default profile may also be [default], which counts if the long form is missing.
-func configProfiles(config *ini.File) map[string][]*ini.Key {
-	profiles := map[string][]*ini.Key{}
-	for _, section := range config.Sections() {
-		name, isLong := strings.CutPrefix(section.Name(), "profile ")
-		isDefault := strings.EqualFold(name, "default") && name != ini.DefaultSection
-		_, known := profiles[name]
-		counts := isLong || isDefault && !known
-		if counts {
-			profiles[name] = section.Keys()
-		}
-	}
-	return profiles
-}
-
-// override returns the settings of a profile, followed by those of its section in the credentials file.
-func override(profiles map[string][]*ini.Key, section *ini.Section) []*ini.Key {
-	settings, known := profiles[section.Name()]
-	hasPair := section.HasKey(accessKeySetting) && section.HasKey(secretKeySetting)
-	for _, setting := range section.Keys() {
+	overrides := secrets.Section(name)
+	if config.HasSection(section) && (!overrides.HasKey(accessKeySetting) || !overrides.HasKey(secretKeySetting)) {
 		// Half of a pair of keys must not be combined with the credentials of the config file.
-		isKey := slices.Contains([]string{accessKeySetting, secretKeySetting, tokenSetting}, setting.Name())
-		if !isKey || hasPair || !known {
-			settings = append(settings, setting)
+		for _, setting := range []string{accessKeySetting, secretKeySetting, tokenSetting} {
+			overrides.DeleteKey(setting)
 		}
 	}
-	return settings
+	settings := config.Section(section).KeysHash()
+	maps.Copy(settings, overrides.KeysHash())
+	return settings, nil
 }

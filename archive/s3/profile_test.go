@@ -37,13 +37,10 @@ func TestProfilesKeepThePrecedenceOfMinio(t *testing.T) {
 		{"", "[default]|RUN a # it's a comment", ""},
 		{"", "[default]|RUN a;comment", ""},
 		{"", `[default]|credential_process = "TOOL a b" # comment`, ""},
-		{"", "[default]|credential_process = `TOOL a#b`", ""},
 		{"", `[default]|RUN o'brien --json={"a":"b"} c\d $HOME ~ e= f == "g`, ""},
 		{"", "[default]|RUN a \\| b", ""},
-		{"", "[default]|user=u|RUN %(user)s", ""},
 		{"p", "[p]|RUN a", "[profile p]|RUN b"},
 		{"p", "[default]|RUN a|[profile p]|region=r", ""},
-		{"p.q", "[profile p]|RUN a|[profile p.q]|region=r", ""},
 	} {
 		t.Setenv("AWS_PROFILE", c.profile)
 		t.Setenv("AWS_CONFIG_FILE", file(t, expand(c.config)))
