@@ -7,6 +7,9 @@ import (
 	"testing"
 )
 
+// modules is a flag for dependencies, which then returns the module of each package.
+const modules = "-f={{with .Module}}{{.Path}}{{end}}"
+
 // dependencies returns the packages that a program links if it imports some others. Flags of go list may come first.
 func dependencies(t *testing.T, packages ...string) []string {
 	t.Helper()
@@ -39,10 +42,22 @@ func TestProgramLinksOnlyTheLeaseThatItImports(t *testing.T) {
 	}
 }
 
+// A program that opens only a store gets each of these modules, so a new one must be small.
+func TestStoreLinksOnlySmallModules(t *testing.T) {
+	allowed := []string{
+		module, "github.com/cespare/xxhash/v2", "github.com/edsrzf/mmap-go", "github.com/klauspost/compress",
+		"github.com/pierrec/lz4/v4", "golang.org/x/sync", "golang.org/x/sys", "golang.org/x/text", "golang.org/x/time",
+	}
+	linked := dependencies(t, modules, ".")
+	added := slices.DeleteFunc(linked, func(m string) bool { return slices.Contains(allowed, m) })
+	if slices.Sort(added); len(added) > 0 {
+		t.Errorf("a store links %v; go mod why -m finds the import", slices.Compact(added))
+	}
+}
+
 // "go mod tidy" downloads what the tests of each linked package import, and adds it to the go.sum of the program. So a
 // test that needs a large library belongs to the package that owns the library, or to a folder of tests.
 func TestTestsAddNoLargeModuleToAProgram(t *testing.T) {
-	const modules = "-f={{with .Module}}{{.Path}}{{end}}"
 	small := []string{
 		"github.com/anishathalye/porcupine", "github.com/spf13/pflag", "go.uber.org/goleak", "pgregory.net/rapid",
 	}
