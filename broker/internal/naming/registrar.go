@@ -194,7 +194,7 @@ func (r *Registrar) keep(ctx context.Context, s *server) {
 			}
 			r.faults.Observe(fault.NotRegistered, s.address, err)
 			interval, failed = firstInterval, true
-			sleep(ctx, retryPause)
+			wake.Pause(ctx, retryPause)
 			continue
 		} else if failed {
 			r.o.Logger.Info("registered with the name server again", "address", s.address)
@@ -228,13 +228,6 @@ func (r *Registration) renewal(interval time.Duration) time.Duration {
 		return interval
 	}
 	return min(interval, r.Expiry/4)
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }
 
 // register registers the broker once, and connects before if there is no connection.

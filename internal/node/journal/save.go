@@ -46,8 +46,7 @@ func (s *State) saveIfDue(ctx context.Context) {
 }
 
 func (u *unsaved) postponeHeadroom() {
-	u.pause = min(max(2*u.pause, minHeadroomPause), maxHeadroomPause)
-	u.headroomAt = time.Now().Add(u.pause)
+	u.headroomAt = time.Now().Add(u.pauses.Next(minHeadroomPause, maxHeadroomPause))
 }
 
 // saveAtClose saves the changes that are in memory only. The state may be nil.

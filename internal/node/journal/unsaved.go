@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/base/backoff"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
@@ -27,8 +28,8 @@ type unsaved struct {
 	refusal error
 	// Do tries a save from retryAt on, and may use the headroom for it from headroomAt on.
 	retryAt, headroomAt time.Time
-	// pause is the time between two saves from the headroom; 0: the last write has found space.
-	pause time.Duration
+	// pauses are the times between two saves from the headroom. A write that finds space resets them.
+	pauses backoff.Backoff
 }
 
 // unsavedTable has the logged versions of the changed rows of a table, by ID.

@@ -112,7 +112,7 @@ func (s *State) append(
 	s.head, s.wait = h, wait
 	switch class.Origin {
 	case work.Progress, work.Accepted, work.Repeatable: // groups have space again
-		s.unsaved.pause = 0
+		s.unsaved.pauses.Reset()
 	}
 	s.clock.written = at[0].StoreTimestamp
 	last := at[len(at)-1]

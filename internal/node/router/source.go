@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/base/backoff"
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -25,7 +26,7 @@ type source struct {
 
 // supplyState is what a master remembers of the fetches of backlogs from one slave.
 type supplyState struct {
-	rest       time.Duration // the last one
+	rests      backoff.Backoff
 	restsUntil time.Time
 	// late ends when a reader has waited in vain. The other requests then fail at once: a loop over many queues would
 	// wait for each of them in turn.
@@ -102,15 +103,13 @@ const maxRest = 16 * time.Second
 // beginRest begins a short rest, because the disk of a healthy slave can stall for a second. If the slave was late
 // just before, the rest is twice as long: each attempt holds up a reader.
 func (s *supplyState) beginRest(now time.Time) {
-	switch {
-	case now.Before(s.restsUntil):
+	if now.Before(s.restsUntil) {
 		return
-	case now.Sub(s.restsUntil) < 2*remote.Patience:
-		s.rest = min(2*s.rest, maxRest)
-	default:
-		s.rest = remote.Rest
 	}
-	s.restsUntil = now.Add(s.rest)
+	if now.Sub(s.restsUntil) >= 2*remote.Patience {
+		s.rests.Reset()
+	}
+	s.restsUntil = now.Add(s.rests.Next(remote.Rest, maxRest))
 	s.setLate()
 }
 

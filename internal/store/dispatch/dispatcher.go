@@ -32,6 +32,7 @@ import (
 
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/corrupt"
@@ -244,12 +245,8 @@ func (d *Dispatcher) DispatchLoop(ctx context.Context) {
 	for ctx.Err() == nil {
 		d.Drain()
 		if d.stalled.Load() != nil {
-			select {
-			case <-time.After(stallRetry):
-				continue
-			case <-ctx.Done():
-				return
-			}
+			wake.Pause(ctx, stallRetry)
+			continue
 		}
 		if d.appender.WaitShown(ctx, d.isBehind) != nil {
 			return

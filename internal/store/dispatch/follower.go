@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/layout"
@@ -71,9 +72,7 @@ func (d *Dispatcher) FollowLoop(ctx context.Context) {
 			return
 		}
 		for d.options.Waiters.Len() > 0 {
-			select {
-			case <-time.After(FollowInterval):
-			case <-ctx.Done():
+			if !wake.Pause(ctx, FollowInterval) {
 				return
 			}
 			err := d.follow(ctx)
