@@ -348,15 +348,15 @@ func (f *StateFile) UpdateAll(change func(*State, *Derived)) error {
 	return err
 }
 
-// SetArchived changes the format in both slots: an earlier release refuses the store if either has a later one.
-func (f *StateFile) SetArchived(on bool) error {
+// SetArchived gives both slots format 3, so that the format outlasts the corruption of either.
+func (f *StateFile) SetArchived() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	next := f.last
-	if next.Archived == on {
+	if next.Archived {
 		return nil
 	}
-	next.Archived = on
+	next.Archived = true
 	if err := f.write(next); err != nil {
 		return err
 	}

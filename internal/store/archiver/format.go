@@ -8,7 +8,7 @@ func (a *Archiver) RaiseFormat() {
 	if !a.IsUsed() {
 		return
 	}
-	if err := a.options.State.SetArchived(true); err != nil {
+	if err := a.options.State.SetArchived(); err != nil {
 		a.options.Logger.Warn("cannot record in the state file that the log has an archive", "error", err)
 	}
 }

@@ -235,7 +235,7 @@ func (a *Archiver) save(k kept) error {
 // write replaces the file, with the present place and origin. The caller holds saving.
 func (a *Archiver) write(k kept) error {
 	k.Files, k.Origin = a.place.present, a.Origin()
-	if err := a.options.State.SetArchived(true); err != nil {
+	if err := a.options.State.SetArchived(); err != nil {
 		return err
 	}
 	if err := a.options.Reserve.Spend(func() error { return a.file().Write(k) }); err != nil {

@@ -96,12 +96,12 @@ func (f *StateFile) SetMode(mode layout.Mode) error {
 	return f.update(func(st *layout.State) { st.Mode = mode })
 }
 
-// SetArchived records whether the log may have an archive.
-func (f *StateFile) SetArchived(on bool) error {
-	if f.Last().Archived == on {
+// SetArchived records that the log may have an archive.
+func (f *StateFile) SetArchived() error {
+	if f.Last().Archived {
 		return nil
 	}
-	return f.reserve.Spend(func() error { return f.file.SetArchived(on) })
+	return f.reserve.Spend(f.file.SetArchived)
 }
 
 // MarkSyncFailed records a failed sync of the log: the next Open must rewrite its end.
