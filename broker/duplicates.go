@@ -21,7 +21,7 @@ import (
 // The retry of a consumer and a dead letter are never duplicates.
 
 // clientMark is the property by which the store tells the messages of clients from those that the embedding program
-// appends, whose bodies it does not compare. RocketMQ and all releases have added it to each message of a client.
+// appends, whose bodies it does not compare. Each stored message of a client has it, also in a store of RocketMQ.
 const clientMark = protocol.PropCluster
 
 func (b *Broker) deduplicates() bool { return b.o.Store.Deduplication.Window > 0 }

@@ -158,7 +158,7 @@ func (b *Broker) warnOfRocketMQUsers(files []string) {
 	}
 }
 
-// warnOfIgnoredWork logs what RocketMQ has left in a store that an earlier release has served since.
+// warnOfIgnoredWork logs what RocketMQ has left in a store that was served since without an import.
 func (b *Broker) warnOfIgnoredWork(ctx context.Context) {
 	done := make(chan struct{})
 	b.done.Go(func() {

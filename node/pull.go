@@ -46,12 +46,10 @@ type PullRequest struct {
 	// most 2 s, because the master may have messages that do not reach it.
 	Wait time.Duration
 
-	// MaxMessages, MaxBytes and Filter are those of [getmessage.Request]. CheckAll has no effect: a node always pulls
-	// with Verify, which implies it.
+	// MaxMessages, MaxBytes and Filter are those of [getmessage.Request]. A node always pulls with Verify.
 	MaxMessages int
 	MaxBytes    int64
 	Filter      getmessage.Filter
-	CheckAll    bool
 	// Zone is the location of the consumer: see [Options].Zone.
 	Zone string
 	// Stay is for a consumer that cannot follow the Next of a result, such as the client of a protocol without

@@ -32,7 +32,7 @@ type Topic struct {
 	// ones with their first messages. So does a topic whose number a broker has changed. Messages that the store has
 	// accepted before, such as timers and dead letters, always arrive, and Queues then counts their queue.
 	//
-	// Release 0.6 took each call of CreateTopic and ChangeTopic for setting the number, and such a number still binds.
+	// A stored topic that does not say whether its number was set counts as set, if one of these calls has written it.
 	Queues int32 `json:"queues"`
 	// Metadata is yours, and has at most 1 KiB.
 	Metadata []byte `json:"metadata,omitempty"`

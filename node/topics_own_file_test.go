@@ -13,7 +13,7 @@ import (
 	"github.com/warmlog/warmlog/node"
 )
 
-// writesTopics replaces topics.json as a program does that keeps its topics with package progress.
+// writesTopics replaces topics.json as a program does that keeps its own topics there.
 func (m *member) writesTopics(stamps map[string]int64, names ...string) (text []byte) {
 	m.t.Helper()
 	var file tables.Topics

@@ -31,6 +31,12 @@ func (c *Consumers) Offset(topic, group string, queue int32) (offset int64, ok b
 	return c.inner.Offset(topic, group, queue)
 }
 
+// Groups returns the groups with progress on a queue, and the next offset that each consumes. Unlike
+// [Consumers.Offset] it tells no consumer of a move, so it fits a monitor, and the Readers of a store's retention.
+func (c *Consumers) Groups(topic string, queue int32) map[string]int64 {
+	return c.inner.Groups(topic, queue)
+}
+
 // Offsets returns the table as the content of a file, for [File.Save] and [Consumers.Merge].
 func (c *Consumers) Offsets() *Offsets { return offsetsOf(c.inner.Offsets()) }
 

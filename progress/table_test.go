@@ -17,6 +17,9 @@ func TestLowerCommitReachesAnotherTableThroughItsText(t *testing.T) {
 		}
 		slave.Merge(sent)
 	}
+	if groups := slave.Groups("ann@example", 1); len(groups) != 1 || groups["billing"] != 4 {
+		t.Errorf("the groups of the slave are %v", groups)
+	}
 	table := slave.Offsets().Table
 	if len(table) != 1 {
 		t.Fatalf("the slave has %v", table)

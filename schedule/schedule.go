@@ -62,8 +62,8 @@
 //   - If it has marked a message as delivered or cancelled, the message is delivered, perhaps for the second time.
 //   - If it is the waiting message itself, that message is lost, unless the log has an earlier copy. The same holds for
 //     an open transaction of package broker.
-//   - If it has scheduled a timer of release 0.2, the timer is delivered at once, because only that record had its
-//     time.
+//   - If it has scheduled a timer whose waiting message lacks the due time, as in the oldest stores, the timer is
+//     delivered at once.
 //
 // A waiting message has its destination in its properties, which have no checksum by default. Set the store's
 // Options.RecordCRC, so that corruption there is noticed.

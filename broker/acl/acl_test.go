@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/files/tables"
 )
 
 func TestMostSpecificEntryDecides(t *testing.T) {
@@ -60,10 +61,11 @@ func TestPasswordsStayPrivate(t *testing.T) {
 	if st, err := os.Stat(File(dir)); err != nil || st.Mode().Perm() != 0o600 {
 		t.Errorf("the file is %v, %v", st, err)
 	}
-	if bytes.Contains(table.Export(), []byte("sesame")) {
-		t.Error("the export has the password")
+	sealed := table.stored().Seal([]byte("open sesame"))
+	if bytes.Contains(sealed, []byte("sesame")) {
+		t.Error("the sealed text has the password")
 	}
-	if _, err := load(t, t.TempDir(), "other").Merge(table.Export()); err == nil {
+	if _, err := load(t, t.TempDir(), "other").stored().Unseal(sealed); err == nil {
 		t.Error("the users of another administrator are accepted")
 	}
 }
@@ -87,8 +89,10 @@ func TestReloadReadsOtherProcessesAndKeepsMergedUsers(t *testing.T) {
 	must(t, running.Change("leaving", create))
 	waiting := load(t, dir, "secret")
 	must(t, remote.Change("merged", create))
-	_, err := waiting.Merge(remote.Export())
-	must(t, err)
+	waiting.stored().Edit(func(own *tables.Configs[User]) bool {
+		changed, _ := own.Merge(remote.stored().All())
+		return changed
+	})
 	must(t, running.Change("leaving", func(*User) (*User, error) { return nil, nil }))
 	must(t, running.Change("joining", create))
 

@@ -39,7 +39,7 @@ func Load(dir string, admin remoting.Credentials) (*Table, error) {
 	return (*Table)(users), err
 }
 
-// Reload reads the file again, and keeps the changes of [Table.Merge] that are not saved yet. A broker calls it when it
+// Reload reads the file again, and keeps the changes of other brokers that are not saved yet. A broker calls it when it
 // has the lock of its store: until then another process can still change the users.
 func (t *Table) Reload() error { return t.stored().Reload() }
 
@@ -97,13 +97,6 @@ func (t *Table) Change(name string, change func(*User) (*User, error)) error {
 	return t.stored().Change(name, change)
 }
 
-// Export returns the users for [Table.Merge] at another broker. They are encrypted with a key that is derived from the
-// administrator's password, so that access to the replication port neither reveals passwords nor adds users.
-func (t *Table) Export() []byte { return t.stored().Export() }
-
-// Merge takes over the newer users and deletions of another table, and reports whether the two differed. They take
-// effect at once, even if the disk is full. The caller calls Save afterwards.
-func (t *Table) Merge(exported []byte) (differed bool, err error) { return t.stored().Merge(exported) }
-
-// Save writes the changes of Merge to the file. It creates the file even without users, which marks the store as protected.
+// Save writes the changes that have come from other brokers to the file. It creates the file even without users, which
+// marks the store as protected.
 func (t *Table) Save() (err error) { return t.stored().Save() }

@@ -27,7 +27,7 @@ const maxUsersFile = 4 << 20 // bytes
 type Users[U any] struct {
 	path  string
 	admin remoting.Credentials
-	rules *UserRules[U] // a pointer, because acl.Table has to stay comparable
+	rules UserRules[U]
 	aead  cipher.AEAD
 	users atomic.Pointer[tables.Configs[U]] // a stored value is never changed
 
@@ -44,7 +44,7 @@ type UserRules[U any] struct {
 
 // LoadUsers reads a file of users, if it exists.
 func LoadUsers[U any](path string, admin remoting.Credentials, rules UserRules[U]) (*Users[U], error) {
-	t := &Users[U]{path: path, admin: admin, rules: &rules}
+	t := &Users[U]{path: path, admin: admin, rules: rules}
 	t.users.Store(new(tables.Configs[U]))
 	if err := t.Reload(); err != nil {
 		return nil, err
@@ -67,7 +67,8 @@ func (t *Users[U]) Admin() remoting.Credentials { return t.admin }
 // All returns the users. Their maps must not be changed.
 func (t *Users[U]) All() tables.Configs[U] { return *t.users.Load() }
 
-// Seal encrypts text with the key that all brokers with the same administrator share.
+// Seal encrypts text with a key that is derived from the administrator's password, which all brokers share. So access
+// to the replication port neither reveals passwords nor adds users.
 func (t *Users[U]) Seal(text []byte) []byte { return t.aead.Seal(nil, nil, text, nil) }
 
 // Unseal decrypts the result of Seal.
@@ -153,27 +154,6 @@ func (t *Users[U]) Edit(change func(*tables.Configs[U]) bool) {
 func encodeUsers[U any](u *tables.Configs[U]) []byte {
 	text, _ := json.Marshal(u) // cannot fail
 	return text
-}
-
-// Export is acl.Table.Export.
-func (t *Users[U]) Export() []byte { return t.Seal(encodeUsers(t.users.Load())) }
-
-// Merge is acl.Table.Merge.
-func (t *Users[U]) Merge(exported []byte) (differed bool, err error) {
-	text, err := t.Unseal(exported)
-	if err != nil {
-		return false, fmt.Errorf("decrypt users: all brokers need the same administrator and password: %w", err)
-	}
-	var from tables.Configs[U]
-	if err := json.Unmarshal(text, &from); err != nil {
-		return false, err
-	}
-	t.Edit(func(own *tables.Configs[U]) bool {
-		changed, newer := own.Merge(from)
-		differed = changed || newer
-		return changed
-	})
-	return differed, nil
 }
 
 // Save is acl.Table.Save.

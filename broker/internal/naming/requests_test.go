@@ -18,7 +18,7 @@ func TestListOfRequestsIsCurrent(t *testing.T) {
 		table += fmt.Sprintf("| %d | `%s` | %s |\n", code, requestsByCode[code].name, requestsByCode[code].needs.text)
 	}
 	manualtest.Part{
-		Page:    "../../docs/reference/requests.md",
+		Page:    "../../../docs/reference/requests.md",
 		Source:  "broker/internal/naming/requests.go",
 		Command: "go test ./broker/internal/naming -run TestListOfRequestsIsCurrent -update-requests",
 	}.Check(t, table+"\n", *updateRequests)

@@ -15,7 +15,7 @@ import (
 
 // An abandoned transaction has no row in the journal: its message in protocol.AbandonedTopic is found by its key. So
 // any number of them can wait for a late decision, until retention deletes their messages. That includes those of
-// RocketMQ brokers and of earlier releases.
+// RocketMQ brokers.
 
 // settled has the abandoned messages that must not be delivered any more. ID is their physical offset in
 // protocol.AbandonedTopic. The row prunedRow has as its Value the offset below which the other rows were deleted.

@@ -6,7 +6,7 @@ import (
 )
 
 // progressKey names the table with the progress of imports. Like that of delay levels it keeps no segment, because its
-// records follow those that they count. Earlier releases keep the table, and ignore it.
+// records follow those that they count.
 var progressKey = journal.Key{Kind: journal.Levels, Group: "RocketMQ"}
 
 // progressRow is the ID of a row of that table. Its Due is a field of importProgress. The values are stored.

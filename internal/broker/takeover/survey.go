@@ -23,7 +23,7 @@ const (
 	Accepted Status = "accepted"
 	// Imported: nothing is left to do.
 	Imported Status = "imported"
-	// Ignored: an earlier release has served the store. Nothing is imported or refused.
+	// Ignored: a broker has served the store without an import. Nothing is imported or refused.
 	Ignored Status = "ignored"
 )
 

@@ -94,7 +94,7 @@ func (s *timerSet) add(v *message.View) {
 	}
 	s.entries++
 	if key := v.Property(propRecall); key != nil {
-		if i := bytes.LastIndexByte(key, '+'); i >= 0 { // earlier releases name no topic
+		if i := bytes.LastIndexByte(key, '+'); i >= 0 { // older versions of RocketMQ name no topic
 			topic, key = key[:i], key[i+1:]
 		}
 		s.recalls[recallKeyOf(topic, key, due)] = struct{}{}

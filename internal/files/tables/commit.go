@@ -147,7 +147,7 @@ func (c *Consumers) storeLocked(k consumer, queue int32, s *slot, exists bool, n
 }
 
 // stampedLocked returns the next position of a slot with its stamp. That rises if the group goes back, which includes
-// the return to the beginning of a deleted queue: brokers of earlier releases still have the old offset then.
+// the return to the beginning of a deleted queue: a table that knows no generations still has the old offset then.
 func (c *Consumers) stampedLocked(k consumer, queue int32, s *slot, exists bool, next position) position {
 	next.stamp = max(s.stamp, c.deletedLocked(k))
 	hasReturned := exists && s.limit == replaced && next.limit != replaced

@@ -18,9 +18,9 @@ import (
 // an old copy of a table changes nothing.
 //
 // A position also has the epoch in which its consumer was seen last. If that epoch was abandoned at some offset of the
-// queue, the position is reduced to that offset, because other messages follow there: see [Consumers.SetEpoch]. A
-// consumer that runs does not know this. [Consumers.Resume] tells it where to continue. Until then its commits beyond
-// that offset are ignored, however late they come. A consumer that does not call Resume asks [Consumers.Offset].
+// queue, the position is reduced to that offset, because other messages follow there: see [Consumers.ShowEpoch].
+// A consumer that runs does not know this. [Consumers.Resume] tells it where to continue. Until then its commits
+// beyond that offset are ignored, however late they come. A consumer that does not call Resume asks [Consumers.Offset].
 //
 // Topics and groups can have any names: see [Key.Names].
 type Consumers struct {
@@ -42,7 +42,7 @@ type Consumers struct {
 	rocketmq reported                     // guarded by mu
 
 	epoch  int64            // guarded by mu
-	epochs int64            // calls of SetEpoch and NoteNewEpoch; guarded by mu
+	epochs int64            // calls of NoteNewEpoch; guarded by mu
 	lossIn int64            // the last epoch of Consumers.NoteLoss; guarded by mu
 	ends   EpochEndFunc     // guarded by mu
 	queues positions.Queues // nil unless the table belongs to a node; guarded by mu
@@ -300,16 +300,11 @@ func (c *Consumers) Epoch(topic, group string, queue int32) (epoch int64, ok boo
 	return 0, false
 }
 
-// SetEpoch sets the current epoch of the log. Positions of earlier epochs are reduced to the ends of these. Call it before a
-// consumer reads or commits in the new epoch.
-func (c *Consumers) SetEpoch(epoch int64, ends EpochEndFunc) {
+// ShowEpoch sets the epoch in which the visible log ends. Positions of earlier epochs are reduced to the ends of these.
+// Call it after [Consumers.NoteNewEpoch], and before a consumer reads or commits in the new epoch.
+func (c *Consumers) ShowEpoch(epoch int64, ends EpochEndFunc) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.epochs++
-	c.showEpochLocked(epoch, ends)
-}
-
-func (c *Consumers) showEpochLocked(epoch int64, ends EpochEndFunc) {
 	c.epoch, c.ends, c.epochBegan = epoch, ends, c.now()
 	c.moves.Add(1)
 	for _, queues := range c.groups {

@@ -95,14 +95,14 @@ func TestPositionsOfAbandonedEpoch(t *testing.T) {
 	ends := func(_ string, _ int32, epoch int64) (int64, bool) { return 120, epoch == 1 }
 	old, master, slave := NewConsumers(nil), NewConsumers(nil), NewConsumers(nil)
 	for _, c := range []*Consumers{old, master, slave} {
-		c.SetEpoch(1, nil)
+		c.enterEpoch(1, nil)
 		c.Commit("orders", "lost", 0, 110)
 		c.Commit("orders", "new", 0, 110)
 	}
 	old.Commit("orders", "lost", 0, 150)
 	file := old.Offsets()
-	master.SetEpoch(2, ends)
-	slave.SetEpoch(2, ends)
+	master.enterEpoch(2, ends)
+	slave.enterEpoch(2, ends)
 	master.Merge(file)
 	if at, _ := master.Offset("orders", "lost", 0); at != 120 {
 		t.Error("the old master's progress counts up to", at)
@@ -124,7 +124,7 @@ func TestPositionsOfAbandonedEpoch(t *testing.T) {
 	if to := master.Resume("orders", "new", 0, 155); to != 155 {
 		t.Error("a consumer that has read new records is sent back to", to)
 	}
-	old.SetEpoch(2, ends)
+	old.enterEpoch(2, ends)
 	exchange(old, master, slave)
 	if at, _ := old.Offset("orders", "new", 0); at != 155 {
 		t.Error("the old master is at", at)
@@ -208,7 +208,7 @@ type replica struct {
 }
 
 func (r *replica) setEpoch() {
-	r.SetEpoch(int64(len(r.epochs)-1), func(_ string, _ int32, epoch int64) (int64, bool) {
+	r.enterEpoch(int64(len(r.epochs)-1), func(_ string, _ int32, epoch int64) (int64, bool) {
 		for _, start := range r.epochs[epoch+1:] {
 			if start >= 0 {
 				return start, true
@@ -385,4 +385,10 @@ func TestWithdrawnDeletionMovesNoConsumer(t *testing.T) {
 	if at := c.Resume("orders", "g", 1, 5); at != 5 {
 		t.Error("the consumer is moved to", at)
 	}
+}
+
+// enterEpoch does what a node does when its visible log reaches a new epoch.
+func (c *Consumers) enterEpoch(epoch int64, ends EpochEndFunc) {
+	c.NoteNewEpoch()
+	c.ShowEpoch(epoch, ends)
 }

@@ -29,7 +29,7 @@ func FuzzParse(f *testing.F) {
 		if o := fuzzOne(t, text, parseOffsets); o != nil {
 			fuzzRest(t, o.Rest)
 			c := NewConsumers(o)
-			c.SetEpoch(2, func(string, int32, int64) (int64, bool) { return 1, true })
+			c.enterEpoch(2, func(string, int32, int64) (int64, bool) { return 1, true })
 			c.Merge(o)
 			if again := NewConsumers(c.Offsets()); len(again.Offsets().Table) != len(c.Offsets().Table) {
 				t.Fatalf("%v is read as %v", c.Offsets(), again.Offsets())

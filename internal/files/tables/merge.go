@@ -8,15 +8,15 @@ import (
 	"github.com/warmlog/warmlog/internal/files/positions"
 )
 
-// extension is the member that this package adds to consumerOffset.json. RocketMQ ignores it. Releases up to 0.4 ignore
-// Former, Source and the further details, and write the member without them.
+// extension is the member that this package adds to consumerOffset.json. RocketMQ ignores it. A stored one can lack
+// Former, Source, DeletedBy and the further details.
 type extension struct {
 	Positions map[Key]map[int32]details `json:"positions"`
 	Deleted   map[Key]int64             `json:"deleted,omitempty"`
 	RocketMQ  reported                  `json:"rocketmq,omitzero"`
 	Former    map[Key]int64             `json:"former,omitempty"`
 	Source    *positions.Source         `json:"log,omitempty"`
-	// DeletedBy has positions.Deletion.Record for those of Deleted that have one. Release 0.5 ignores it.
+	// DeletedBy has positions.Deletion.Record for those of Deleted that have one.
 	DeletedBy map[Key]int64 `json:"deletedBy,omitempty"`
 }
 
@@ -46,7 +46,7 @@ func (d details) entry(k positions.Key, offset int64) positions.Entry {
 
 const (
 	extensionName = "warmlogPositions"
-	oldExtension  = "warmlogLives" // of earlier versions; its offsets are read like those of RocketMQ
+	oldExtension  = "warmlogLives" // is dropped: the offsets of such a file are read like those of RocketMQ
 )
 
 // splitExtension separates the extension from the other members.

@@ -12,8 +12,8 @@ import (
 // next commit. A mark settles that (mark.go), and a consumer that names its group in its reads shows where it is
 // (Consumers.Resume). For the others a commit is only a number. This file decides on their commits, by two things that
 // a broker sees: requests for the offset of the group, and reads without a group. Neither proves anything alone,
-// because a monitor also asks for the offset, and a reader may belong to another group. These rules exist for programs
-// of earlier releases. They are guesses, so add no further case.
+// because a monitor also asks for the offset, and a reader may belong to another group. These rules are guesses, so
+// add no further case.
 
 // returnPeriod is the time after a move in which a running consumer shows itself by a read. Weak signs that the
 // consumer has returned count only afterwards.

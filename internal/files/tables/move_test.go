@@ -30,7 +30,7 @@ func newScene(t *testing.T, hasNode bool) *scene {
 	if hasNode {
 		s.SetQueues(s)
 	}
-	s.SetEpoch(1, nil)
+	s.enterEpoch(1, nil)
 	s.Commit("orders", "g", 0, 5)
 	s.read(0, 5)
 	s.wait()
@@ -50,7 +50,7 @@ func (s *scene) wait()               { s.clock = s.clock.Add(returnPeriod) }
 
 // failOver begins an epoch at an offset of the queue.
 func (s *scene) failOver(at int64) {
-	s.SetEpoch(s.epoch+1, func(string, int32, int64) (int64, bool) { return at, true })
+	s.enterEpoch(s.epoch+1, func(string, int32, int64) (int64, bool) { return at, true })
 }
 
 func (s *scene) deleteQueue() {
@@ -237,7 +237,7 @@ func TestCommitsAfterAnEpochWithoutAKnownLoss(t *testing.T) {
 		},
 		"the former master has a higher offset": func(s *scene) {
 			former := NewConsumers(s.Offsets())
-			former.SetEpoch(1, nil)
+			former.enterEpoch(1, nil)
 			former.Commit("orders", "g", 0, 9)
 			s.Merge(former.Offsets())
 			s.ask()

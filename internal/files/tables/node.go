@@ -41,14 +41,6 @@ func (c *Consumers) NoteLoss(epoch int64) {
 	c.lossIn = epoch
 }
 
-// ShowEpoch sets the epoch in which the visible log ends. Positions of earlier epochs are reduced to the ends of these.
-// Call it after NoteNewEpoch, and before a consumer reads or commits in the new epoch.
-func (c *Consumers) ShowEpoch(epoch int64, ends func(topic string, queue int32, epoch int64) (int64, bool)) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.showEpochLocked(epoch, ends)
-}
-
 // File is [Consumers.Offsets] for a table that belongs to a log.
 func (c *Consumers) File(source positions.Source) *Offsets { return c.offsets(&source) }
 

@@ -10,7 +10,7 @@ func TestTimeMakesNoStaleCommitValid(t *testing.T) {
 	c, clock := NewConsumers(nil), time.Now()
 	c.now = func() time.Time { return clock }
 	c.Commit("orders", "g", 0, 10)
-	c.SetEpoch(1, func(string, int32, int64) (int64, bool) { return 10, true })
+	c.enterEpoch(1, func(string, int32, int64) (int64, bool) { return 10, true })
 	for i, step := range []time.Duration{0, 3 * time.Minute, 10_000 * time.Hour, -20_000 * time.Hour} {
 		clock = clock.Add(step)
 		if isQuiet := c.Commit("orders", "g", 0, 15); isQuiet != (i == 0) {
@@ -55,8 +55,8 @@ func TestFormerGroupsAreSavedSentAndLimited(t *testing.T) {
 func TestConsumerGoesOnAfterAResetThatItFollowedInAnEarlierEpoch(t *testing.T) {
 	ends := func(string, int32, int64) (int64, bool) { return 10, true }
 	master, behind := NewConsumers(&Offsets{}), NewConsumers(&Offsets{})
-	master.SetEpoch(2, ends)
-	behind.SetEpoch(1, ends)
+	master.enterEpoch(2, ends)
+	behind.enterEpoch(1, ends)
 	master.Reset("orders", "billing", 0, 15)
 	behind.Merge(master.Offsets())
 	next := behind.Resume("orders", "billing", 0, 3)

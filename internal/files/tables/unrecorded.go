@@ -6,7 +6,7 @@ import (
 )
 
 // A node makes commits durable by a record with the positions that have changed. This file tracks which those are, so
-// that the cost of a record does not depend on the size of the table. [positions.Table] describes the methods.
+// that the cost of a record does not depend on the size of the table.
 
 // listUnrecordedLocked notes that the position in a slot has changed.
 func (c *Consumers) listUnrecordedLocked(k consumer, queue int32, s *slot) {

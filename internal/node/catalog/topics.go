@@ -57,9 +57,9 @@ type Stored struct {
 	mark *mark // nil unless a Catalog has written the file
 }
 
-// isOfProgram reports whether the file shows no trace of a node or broker. A program can keep its own topics there with
-// package progress, and a save would overwrite its changes. Our tables have stamps or limits, and those of RocketMQ
-// list its internal topics.
+// isOfProgram reports whether the file shows no trace of a node or broker. A program can keep its own topics there,
+// and a save would overwrite its changes. Our tables have stamps or limits, and those of RocketMQ list its internal
+// topics.
 func (s *Stored) isOfProgram() bool {
 	for name, topic := range s.Table {
 		if _, isOfNode := ownOf(&topic); isOfNode || trim.IsInternalTopic(name) {

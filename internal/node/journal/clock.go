@@ -210,8 +210,7 @@ func (s *State) planLeases(now int64) (changes []Change) {
 	return changes
 }
 
-// In the log, the token of a timer has the time of its acceptance above tokenBits. Earlier releases ignore the token,
-// and keep it in their copies.
+// In the log, the token of a timer has the time of its acceptance above tokenBits. That time can be missing.
 const (
 	tokenBits = 20
 	tokenMask = 1<<tokenBits - 1

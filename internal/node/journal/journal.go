@@ -68,7 +68,6 @@ type Journal struct {
 
 	mu       lock   // guards the rest
 	state    *State // nil: not loaded
-	watched  map[string]chan struct{}
 	closed   bool
 	awaited  awaited
 	pausedAt pausePoint
@@ -111,7 +110,7 @@ type waitFunc = func(context.Context, work.Class) error
 
 // Open returns the journal of a writable store, which can have one at a time. The first use reads it.
 func Open(store *warmlog.Store, logger *slog.Logger) (*Journal, error) {
-	j := &Journal{store: store, logger: logger, watched: map[string]chan struct{}{}}
+	j := &Journal{store: store, logger: logger}
 	j.parts = parts.Of(store)
 	j.ledger = j.parts.Work
 	if j.ledger != nil { // else the store is read-only, and refuses the compactor
@@ -162,23 +161,11 @@ func (j *Journal) unload() {
 	}
 }
 
-// Wake closes all channels of [State.Changed], and calls all functions of [State.Watch].
+// Wake calls all functions of [State.Watch].
 func (j *Journal) Wake() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	for _, c := range j.watched {
-		close(c)
-	}
-	clear(j.watched)
 	j.watches.wakeAll()
-}
-
-// wakeGroup closes the channel of [State.Changed] for a group. The caller holds mu.
-func (j *Journal) wakeGroup(group string) {
-	if watched := j.watched[group]; watched != nil {
-		close(watched)
-		delete(j.watched, group)
-	}
 }
 
 // Do calls f with exclusive access to the state. An error does not undo earlier writes of f. On a slave, Do fails with
@@ -302,12 +289,4 @@ func (s *State) KeysOf(group string) iter.Seq[Key] { return maps.Keys(s.groups[g
 func (s *State) Token() int64 {
 	s.head.Token = max(s.head.Token+1, time.Now().UnixNano())
 	return s.head.Token
-}
-
-// Changed returns a channel that is closed by the next change of a group's tables.
-func (s *State) Changed(group string) <-chan struct{} {
-	if s.j.watched[group] == nil {
-		s.j.watched[group] = make(chan struct{})
-	}
-	return s.j.watched[group]
 }

@@ -88,8 +88,8 @@ func (l ledgerJournal) Positions(ctx context.Context) (all []work.Position, err 
 // levelGroup is the name under which a slave reports the progress of delay levels. Source: MixAll.
 const levelGroup = "SCHEDULE_CONSUMER"
 
-// heldPositions returns the oldest offsets in the topics of holders. A slave needs them if its master has the release
-// 0.2, whose keep point does not cover that work. A later master advances them when it copies the work.
+// heldPositions returns the oldest offsets in the topics of holders. A slave needs them for a stored log whose keep
+// point does not cover that work. The master advances them when it copies the work.
 func (s *State) heldPositions() (all []work.Position) {
 	if s.j.ledger.IsHeld(message.ScheduleTopic) { // also for levels without progress
 		all = append(all, work.Position{Group: levelGroup, Topic: message.ScheduleTopic})

@@ -110,7 +110,7 @@ func (r *replay) findUnlistedEnd(ctx context.Context) error {
 	return nil
 }
 
-// follows reports whether a record is a waiting message of this release after the last journal record.
+// follows reports whether a record is a waiting message with its due time, after the last journal record.
 func (r *replay) follows(v *message.View) bool {
 	_, isWaiting := sourceOf(v)
 	begin := max(r.s.end, r.s.Generation(warmlog.JournalTopic, changeQueue))

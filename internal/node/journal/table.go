@@ -25,7 +25,7 @@ const (
 // clockSteps is the kind of the table with the steps of the clock. The journal itself owns it.
 const clockSteps Kind = 6
 
-// Holders is the kind of the tables with the names of a group's workers. Release 0.4 keeps them without reading them.
+// Holders is the kind of the tables with the names of a group's workers.
 const Holders Kind = 7
 
 // Key names a table. A table with a topic is deleted with that queue.

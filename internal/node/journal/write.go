@@ -156,9 +156,6 @@ func (s *State) apply(changes []Change, body, size int64) {
 		s.j.watches.report(changes)
 	}
 	for _, c := range changes {
-		if s.current {
-			s.j.wakeGroup(c.Key.Group)
-		}
 		if c.stamp < s.Generation(c.Key.Topic, c.Key.QueueID) {
 			continue
 		}

@@ -29,7 +29,7 @@ func (t *Table) Encode() []byte {
 	return all.Encode()
 }
 
-// Members of a document. The second one is written by package progress.
+// Members of a document. The second one is written by package tables.
 const (
 	epochMember     = "warmlogEpoch"
 	positionsMember = "warmlogPositions"

@@ -9,7 +9,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/positions"
 )
 
-// A mark names its epoch by number and ID. This file compares that with the history of the log, and package progress
+// A mark names its epoch by number and ID. This file compares that with the history of the log, and package tables
 // compares the rest with the group's position. Two rules make marks safe:
 //
 //   - A new mark names the epoch, the generation and the stamp from before the read. If one of them changes during the

@@ -7,12 +7,12 @@ import (
 )
 
 // Options.MaxBytes limits the offsets. The table also remembers deletions, so that no file and no other node brings a
-// deleted group back. Those do not count, because no call removes them: package progress limits their number instead.
+// deleted group back. Those do not count, because no call removes them: package tables limits their number instead.
 
 // size is the size of the table.
 type size struct {
 	bytes    int   // at the last measurement, and an estimate for later positions
-	removals int64 // positions.Table.Removals before that measurement
+	removals int64 // tables.Consumers.Removals before that measurement
 }
 
 // encode returns the file of the table, and its size.

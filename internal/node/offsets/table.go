@@ -172,7 +172,7 @@ func (t *Table) Ask(p Position, isConsumer bool) (offset int64, found bool) {
 	return t.consumers.Ask(p, isConsumer)
 }
 
-// Blocks reports whether only a move keeps a commit from changing an offset: see [positions.Table.Blocks].
+// Blocks reports whether only a move keeps a commit from changing an offset: see [tables.Consumers.Blocks].
 func (t *Table) Blocks(p Position, offset int64) (isBlocked bool, _ positions.Move, epochAge time.Duration) {
 	t.Current()
 	return t.consumers.Blocks(p, offset)
@@ -236,7 +236,7 @@ func (e *BeyondError) Error() string {
 // Unwrap returns warmlog.ErrInvalid.
 func (e *BeyondError) Unwrap() error { return warmlog.ErrInvalid }
 
-// refusalOf returns the error for the results of [positions.Table.Commit], or nil.
+// refusalOf returns the error for the results of [tables.Consumers.TryCommit], or nil.
 func refusalOf(outcome positions.Outcome, p Position, offset, at int64) error {
 	switch outcome {
 	case positions.Moved:
