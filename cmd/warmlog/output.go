@@ -51,8 +51,8 @@ func messageLine(v *message.View, body bodyFlags) *messageJSON {
 	sum := sha256.Sum256(v.Body())
 	m := &messageJSON{
 		Topic: javatext.Decode(v.Topic()), Queue: v.QueueID(), QueueOffset: v.QueueOffset(),
-		PhysicalOffset: v.PhysicalOffset(),
-		Size:           v.Size(), Flag: v.Flag(), SysFlag: v.SysFlag(), BornTimestamp: v.BornTimestamp(), StoreTimestamp: v.StoreTimestamp(),
+		PhysicalOffset: v.PhysicalOffset(), Size: v.Size(), Flag: v.Flag(), SysFlag: v.SysFlag(),
+		BornTimestamp: v.BornTimestamp(), StoreTimestamp: v.StoreTimestamp(),
 		BornHost: javatext.Host(v.BornHost()), StoreHost: javatext.Host(v.StoreHost()),
 		BodyCRC: v.BodyCRC(), BodyLen: len(v.Body()), BodySHA256: hex.EncodeToString(sum[:]), MsgID: v.ID(), Properties: v.Properties().Map(),
 		ReconsumeTimes: v.ReconsumeTimes(),

@@ -225,23 +225,22 @@ func TestReplicaRefuses(t *testing.T) {
 	}
 	record := int(ends[5] - ends[4])
 	none := error(nil)
+	putBlank := func(b []byte) { framing.PutBlank(b[record:], 100) }
 	rows := map[string]struct {
 		off   int64
 		bytes []byte
 		want  error
 	}{
-		"a gap":                    {ends[5], all[ends[5]:ends[8]], commitlog.ErrDiscontinuous},
-		"an overlap":               {ends[3], all[ends[3]:ends[8]], commitlog.ErrDiscontinuous},
-		"another place":            {from, all[ends[5]:ends[8]], message.ErrMisplaced},
-		"the last record is short": {from, all[from : ends[8]-1], message.ErrTruncated},
-		"seven bytes":              {from, all[from : from+7], message.ErrTruncated},
-		"a body's byte":            {from, with(func(b []byte) { b[2*record+300]++ }), message.ErrBodyCRC},
-		"a magic":                  {from, with(func(b []byte) { b[record+4]++ }), message.ErrMagic},
-		"a size":                   {from, with(func(b []byte) { copy(b[record:], []byte{0x7f, 0xff, 0xff, 0xff}) }), message.ErrSize},
-		"no size":                  {from, with(func(b []byte) { copy(b[record:], []byte{0, 0, 0, 0}) }), message.ErrSize},
-		"a blank in the middle": {
-			from, with(func(b []byte) { framing.PutBlank(b[record:], 100) }), commitlog.ErrBlank,
-		},
+		"a gap":                        {ends[5], all[ends[5]:ends[8]], commitlog.ErrDiscontinuous},
+		"an overlap":                   {ends[3], all[ends[3]:ends[8]], commitlog.ErrDiscontinuous},
+		"another place":                {from, all[ends[5]:ends[8]], message.ErrMisplaced},
+		"the last record is short":     {from, all[from : ends[8]-1], message.ErrTruncated},
+		"seven bytes":                  {from, all[from : from+7], message.ErrTruncated},
+		"a body's byte":                {from, with(func(b []byte) { b[2*record+300]++ }), message.ErrBodyCRC},
+		"a magic":                      {from, with(func(b []byte) { b[record+4]++ }), message.ErrMagic},
+		"a size":                       {from, with(func(b []byte) { copy(b[record:], []byte{0x7f, 0xff, 0xff, 0xff}) }), message.ErrSize},
+		"no size":                      {from, with(func(b []byte) { copy(b[record:], []byte{0, 0, 0, 0}) }), message.ErrSize},
+		"a blank in the middle":        {from, with(putBlank), commitlog.ErrBlank},
 		"a blank that is cut":          {from, all[from : blank+8], message.ErrTruncated},
 		"a negative offset":            {-1, all[:ends[0]], commitlog.ErrDiscontinuous},
 		"the last offset":              {math.MaxInt64, all[:ends[0]], commitlog.ErrDiscontinuous},
