@@ -34,6 +34,11 @@ type Generation struct {
 // Queue returns the name of the queue.
 func (g *Generation) Queue() (topic string, id int32) { return g.topic, g.id }
 
+// IsOf reports whether the generation belongs to a queue. g may be nil.
+func (g *Generation) IsOf(topic string, id int32) bool {
+	return g != nil && g.id == id && g.topic == topic
+}
+
 // Watch returns the trails of the reads in this generation.
 func (g *Generation) Watch() *trail.Watch { return &g.watch }
 

@@ -14,11 +14,7 @@ func readerOf(req *getmessage.Request) memo.Reader {
 
 // names reports whether a mark belongs to a reader.
 func names(m *memo.Mark, r memo.Reader) bool {
-	if m.Generation == nil {
-		return false
-	}
-	topic, id := m.Generation.Queue()
-	return id == r.QueueID && topic == r.Topic && m.Group == r.Group
+	return m.Generation.IsOf(r.Topic, r.QueueID) && m.Group == r.Group
 }
 
 // continues reports whether a pull at an offset continues where the marked one has ended.
@@ -104,13 +100,14 @@ func Recall(req *getmessage.Request, b *getmessage.Batch) {
 // Remember makes a mark the last one of a batch.
 func Remember(b *getmessage.Batch, mark *memo.Mark) {
 	if b.Memo.Last.Borrowed && b.Memo.Last.Generation != nil {
-		saveLast(&b.Memo, mark)
+		saveLast(b, mark)
 	}
 	b.Memo.Last = *mark
 }
 
 // saveLast keeps the last mark, unless the next one belongs to the same reader.
-func saveLast(m *memo.Batch, next *memo.Mark) {
+func saveLast(b *getmessage.Batch, next *memo.Mark) {
+	m := &b.Memo
 	r := memo.Reader{Group: m.Last.Group}
 	r.Topic, r.QueueID = m.Last.Generation.Queue()
 	if names(next, r) {

@@ -33,7 +33,7 @@ func TestPlantedBugsOfExactlyOnce(t *testing.T) {
 			"if BUG { return nil }; OLD"),
 		bug("load only one segment", kills, log, "if isFull {", "if isFull || BUG {"),
 		bug("keep the keys of a conflict", kills, batch, "for w.entries.end > end {", "if BUG { return err }; OLD"),
-		bug("copy without keys", failOvers, log, "for len(b) >= message.BlankSize {", "if BUG { return }; OLD"),
+		bug("copy without keys", failOvers, log, "for len(b) >= framing.BlankSize {", "if BUG { return }; OLD"),
 		bug("copy without truncation", failOvers, log, "w.truncateLocked(off)", "if !BUG { OLD }"),
 		bug("promote without truncation", failOvers, "replica.go", "s.window.Truncate(s.appender.End())",
 			"if !BUG { OLD }"),
