@@ -149,8 +149,7 @@ The directory of a store is an argument or --dir. A switch is turned off as in -
 // The help lists the commands in the order in which they are added.
 func init() { cobra.EnableCommandSorting = false }
 
-// addCommands adds the commands, grouped by task. Scripts find them in the help below the headings that end with
-// "Commands:".
+// addCommands adds the commands, grouped by task.
 func (a *app) addCommands(root *cobra.Command) {
 	add := func(task string, commands ...*cobra.Command) {
 		root.AddGroup(&cobra.Group{ID: task, Title: task + " Commands:"})
@@ -159,7 +158,6 @@ func (a *app) addCommands(root *cobra.Command) {
 			root.AddCommand(cmd)
 		}
 	}
-	add("Available") // the heading of all tasks
 	add("Demo and Server", a.demo(), a.serve(), a.arbiter(), a.nameService())
 	add("Running Broker", a.status(), a.lags(), a.send(), a.topics(), a.groups(), a.users(), a.reset(), a.trim())
 	add("Replication", a.promote(), a.inSync(), a.cluster(), a.voters(), a.removeNode(), a.giveUp())

@@ -58,7 +58,7 @@ func TestVersionCommandEqualsTheFlag(t *testing.T) {
 
 func TestVersionFlagChangesNoOtherCommandLine(t *testing.T) {
 	for _, args := range [][]string{{}, {"--json"}, {"--version=false"}} {
-		if out := good(t, args...); !strings.Contains(out, "Available Commands:") {
+		if out := good(t, args...); !strings.Contains(out, "Demo and Server Commands:") {
 			t.Errorf("%q prints no help: %s", args, out)
 		}
 	}

@@ -41,7 +41,7 @@ type State struct {
 	Archive *Archive `json:"archive,omitempty"`
 
 	Faults     []Problem `json:"faults"`
-	Conditions []Problem `json:"conditions"` // nil: unknown
+	Conditions []Problem `json:"conditions"`
 }
 
 // Peer is another broker of the group. Unknown values are absent.
