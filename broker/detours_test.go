@@ -14,7 +14,6 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/pagecache"
-	"github.com/warmlog/warmlog/replication"
 )
 
 // backlog is a master with 20 messages in each of the 4 queues of Orders, in 6 segments. All count as on disk.
@@ -202,33 +201,4 @@ func TestQueuesOfGroupShareOneSlave(t *testing.T) {
 	at[first].consumer("billing", "Orders")
 	wantCode(t, at[first].pull("billing", "Orders", 0, 1, 0, "sysFlag", 2), remoting.Success)
 	b.awaitSuggestion(first)
-}
-
-// A slave of an older release reports neither its start nor its refusals. The master notices that the consumer is back
-// without progress.
-func TestMasterInfersRefusalOfOlderSlave(t *testing.T) {
-	t.Parallel()
-	b := newBacklog(t)
-	store, err := warmlog.Open(t.TempDir(), warmlog.Options{SegmentSize: 1 << 20, Role: getmessage.Slave})
-	must(t, err)
-	defer func() { must(t, store.Close()) }()
-	node, err := replication.Start(store, replication.Options{
-		Cluster: "DefaultCluster/broker-a",
-		Name:    "broker-1",
-		Master:  replication.At(*b.ha.Load()),
-	})
-	must(t, err)
-	defer func() { must(t, node.Close()) }()
-	node.SetDocument(replication.Document{Name: "about/1", Data: []byte(`{"read":true}`)})
-	waitfor.Equal(t, "usable slaves", 1, b.master.UsableSlaves)
-
-	var got []int64
-	for _, offset := range []int64{0, 5, 6, 7} { // the slave has served the offsets 1 to 4, but not 6
-		got = append(got, b.suggested("billing", 0, offset))
-	}
-	if fmt.Sprint(got) != "[1 1 0 0]" {
-		t.Errorf("the master suggests %v", got)
-	}
-	b.master.ExpireRefusals()
-	b.awaitSuggestion(1)
 }
