@@ -31,8 +31,8 @@ func TestPlantedBugsInSingleLines(t *testing.T) {
 			"case core.Require:", "case core.Require:\nif BUG { c.Quorum.From = 0 }"},
 		{"ignore a lost lease", "TestLeaderResignsWhenItsRenewalIsRefused", "replication/leaseclient.go",
 			"lease.Renew(ctx, termOf(a.Lease))", "lease.Renew(ctx, termOf(a.Lease))\nif BUG { err = nil }"},
-		{"submit in any term", "TestSubmitOfAnEarlierTermIsNeitherWrittenNorAcknowledged", "append_submit.go",
-			"Term() != term {", "Term() != term && !BUG {"},
+		{"submit in any term", "TestSubmitOfAnEarlierTermIsNeitherWrittenNorAcknowledged", "replica.go",
+			"if s.term() != term {", "if s.term() != term && !BUG {"},
 
 		// The master and the follower.
 		{"count a promise from its arrival", "TestLeaderWithoutLeaseStopsBeforeThePromiseEnds", "replication/master.go",
@@ -81,7 +81,7 @@ func TestPlantedBugsInSingleLines(t *testing.T) {
 			"== 0 || enough()", "== 0 || BUG || enough()"},
 		{"share one deadline", "TestEachAppendHasItsOwnTimeout", "replication/waiters.go",
 			"return left(w) <= 0", "return left(w) <= 0 || BUG"},
-		{"wait for the whole batch", "TestAppendsOfOneExchangeShareTheNext", "append_async.go",
+		{"wait for the whole batch", "TestAppendsOfOneExchangeShareTheNext", "internal/store/acks/replicas.go",
 			"if end == w.end {", "if end == w.end || BUG {"},
 	} {
 		replacement := strings.ReplaceAll(b.replacement, "BUG", fmt.Sprintf("planted(%q)", b.name))
