@@ -37,16 +37,16 @@ func TestPlantedBugsOfExactlyOnce(t *testing.T) {
 		bug("copy without truncation", failOvers, log, "w.truncateLocked(off)", "if !BUG { OLD }"),
 		bug("promote without truncation", failOvers, "replica.go", "s.window.Truncate(s.appender.End())",
 			"if !BUG { OLD }"),
-		bug("do not wait for the original", failOvers, "append.go", wait, "if !BUG { OLD }"),
+		bug("do not wait for the original", failOvers, "write.go", wait, "if !BUG { OLD }"),
 		bug("do not sync a visible original", cuts, "deduplication.go", "return visible\n",
 			"if BUG { return 0 }; OLD"),
 		bug("take any duplicate for a retry", kills, "deduplication.go", "if b.expected == nil ||",
 			"if BUG { return nil }; OLD"),
-		bug("leave out only the first message of a batch", kills, "put_batch_key.go", "keys.ShareFirstKey(messages)",
+		bug("leave out only the first message of a batch", kills, "deduplication.go", "keys.ShareFirstKey(messages)",
 			"if !BUG { OLD }"),
-		bug("return only two places of a batch", failOvers, "put_batch_key.go", "if !v.BatchContinues() {",
+		bug("return only two places of a batch", failOvers, "deduplication.go", "if !v.BatchContinues() {",
 			"if BUG && len(all) == 2 { return errEndOfBatch }; OLD"),
-		bug("check the end before the lock", kills, "append.go", expectation, `OLD
+		bug("check the end before the lock", kills, "write.go", expectation, `OLD
 			if BUG && b.expected != nil {
 				s.appender.Lock()
 				end := *p.Queue
@@ -55,7 +55,7 @@ func TestPlantedBugsOfExactlyOnce(t *testing.T) {
 					p.Expected = nil
 				}
 			}`),
-		bug("check the visible end", kills, "append.go", expectation, `OLD
+		bug("check the visible end", kills, "write.go", expectation, `OLD
 			if BUG && b.expected != nil && !b.keys.HasKeys() {
 				if _, end, _ := s.QueueBounds(ctx, ms[0].Topic, ms[0].QueueID); end != b.expected.End {
 					return &ConflictError{Expected: b.expected.End, End: end}
