@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"testing"
@@ -30,10 +28,9 @@ var (
 )
 
 // leaveAmended lets a release trim a queue and change its large tables. It kills the broker, because Close rewrites
-// those tables. It returns the directory of the fixture.
-func leaveAmended(t *testing.T, r release) string {
-	root := filepath.Join(t.TempDir(), "warmlog-"+string(r)+"-amended")
-	n := newNode(t, filepath.Join(root, "store"))
+// those tables.
+func leaveAmended(t *testing.T, r release, f fixture) {
+	n := newNode(t, f.dir())
 	var lines bytes.Buffer
 	for id := range largeTableRows {
 		fmt.Fprintf(&lines, `{"topic":%q,"queue":%d}`+"\n", keptTopic, id)
@@ -42,10 +39,7 @@ func leaveAmended(t *testing.T, r release) string {
 	for i := range trimmedBelow + 3 {
 		fmt.Fprintf(&lines, `{"topic":"orders","body":"%d"}`+"\n"+`{"topic":"gone"}`+"\n", i)
 	}
-	add := exec.CommandContext(t.Context(), r.tool(t), "append", n.dir, "--json",
-		"--segment-size=65536", "--queue-file-size=400")
-	add.Stdin = &lines
-	storetest.Must(t, add.Run())
+	r.feed(t, &lines, "append", n.dir, "--json", "--segment-size=65536", "--queue-file-size=400")
 	r.run(t, "trim", n.dir, "--topic", "orders", "--below", itoa(trimmedBelow))
 
 	n.start(r, anyDiskUse)
@@ -67,8 +61,6 @@ func leaveAmended(t *testing.T, r release) string {
 		return fmt.Sprintf("%.8q", tables), false
 	})
 	n.kill()
-	storetest.Must(t, os.WriteFile(filepath.Join(root, "messages.jsonl"), r.run(t, "cat", n.dir), 0o644))
-	return root
 }
 
 func queueTables(s layout.Store) (tables [][]byte) {
@@ -109,11 +101,4 @@ func continueAmended(t *testing.T, f fixture) {
 func TestTrimsAndAmendedTablesAreContinued(t *testing.T) {
 	t.Parallel()
 	eachStore(t, "*-amended", continueAmended)
-}
-
-func TestAmendedStoreOfLastRelease(t *testing.T) {
-	t.Parallel()
-	root := leaveAmended(t, lastRelease)
-	saveIfRecording(t, root)
-	continueAmended(t, fixtureIn(t, root))
 }

@@ -2,6 +2,7 @@ package upgrade_test
 
 import (
 	"bytes"
+	"os"
 	"os/exec"
 	"testing"
 
@@ -42,5 +43,15 @@ func TestLastReleaseReplicatesAndReadsABatch(t *testing.T) {
 	got, want := lastRelease.run(t, "cat", "--json", copied), today.run(t, "cat", "--json", s.Dir())
 	if !bytes.Equal(got, want) || bytes.Count(got, []byte("\n")) != 3 {
 		t.Errorf("the release prints\n%s, want\n%s", got, want)
+	}
+}
+
+// Release 0.2 knows no marks of batches. It has kept the first records of a torn batch, and has appended after them.
+func TestMessagesAfterATornBatchOfRelease02Stay(t *testing.T) {
+	t.Parallel()
+	f := unpack(t, "34fa308-returned")
+	storetest.Must(t, os.RemoveAll(f.ConsumeQueue())) // Open reads the whole log
+	if got := bodies(t, open(t, f.dir(), warmlog.Options{}), "Orders"); got != "one two later" {
+		t.Errorf("read %q", got)
 	}
 }

@@ -102,16 +102,22 @@ func (c client) commit(group, topic string, offset int64) {
 	c.ask(brokertest.Commit(group, topic, 0, offset))
 }
 
-// awaitProgress waits until a group has an offset in queue 0 of a topic.
-func (c client) awaitProgress(group, topic string, offset int64) {
+// await waits until a field in the answer to a request has a value.
+func (c client) await(cmd *remoting.Command, name, want string) {
 	c.t.Helper()
-	waitfor.Equal(c.t, "the progress at "+c.address, itoa(offset), func() string {
-		answer, err := c.try(brokertest.Committed(group, topic, 0))
+	waitfor.Equal(c.t, fmt.Sprintf("%s in the answer to %v at %s", name, cmd.Fields, c.address), want, func() string {
+		answer, err := c.try(cmd)
 		if err != nil {
 			return err.Error()
 		}
-		return field(answer, "offset")
+		return field(answer, name)
 	})
+}
+
+// awaitProgress waits until a group has an offset in queue 0 of a topic.
+func (c client) awaitProgress(group, topic string, offset int64) {
+	c.t.Helper()
+	c.await(brokertest.Committed(group, topic, 0), "offset", itoa(offset))
 }
 
 // logEnd returns the physical offset up to which the consumers of a broker see the log.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -34,12 +33,10 @@ func ordersCommit(group string, from, to int64) *warmlog.Commit {
 	return &warmlog.Commit{Topic: "orders", Group: group, From: from, To: to}
 }
 
-// leaveConsumers lets an embedded node of a release store commits, results, batch keys and holders. It returns the
-// directory of the fixture, whose kind says whether the node was killed.
-func leaveConsumers(t *testing.T, r release, kind string) string {
-	root := filepath.Join(t.TempDir(), "warmlog-"+string(r)+"-"+kind)
+// leaveConsumers lets an embedded node of a release store commits, results, batch keys and holders.
+func leaveConsumers(t *testing.T, r release, f fixture) {
 	config := embeddedConfig(t)
-	config.Dir, config.Deduplication = filepath.Join(root, "store"), keyWindow
+	config.Dir, config.Deduplication = f.dir(), keyWindow
 	p := r.embed(t, config)
 	at := func(group string, offset int64) nodeproc.Place {
 		return nodeproc.Place{Topic: "orders", Group: group, Offset: offset}
@@ -69,20 +66,18 @@ func leaveConsumers(t *testing.T, r release, kind string) string {
 	for _, holder := range leftHolders {
 		storetest.Must(t, p.Take(at("workers", 0), holder))
 	}
-	if strings.HasSuffix(kind, killedSuffix) {
+	if f.isKilled() {
 		p.Kill()
 	} else {
 		p.Close()
 	}
-	storetest.Must(t, os.WriteFile(filepath.Join(root, "messages.jsonl"), r.run(t, "cat", config.Dir), 0o644))
-	return root
 }
 
 // continueConsumers checks that a node shows all that leaveConsumers has left, and that its consumers can go on.
 func continueConsumers(t *testing.T, f fixture) {
 	saved, err := os.ReadFile(f.Offsets())
 	storetest.Must(t, err)
-	if isKilled := strings.HasSuffix(f.root, killedSuffix); bytes.Contains(saved, []byte("audit")) == isKilled {
+	if bytes.Contains(saved, []byte("audit")) == f.isKilled() {
 		t.Fatalf("only the killed store should need its records of commits, but its file has %s", saved)
 	}
 	for range 2 { // Close saves the offsets
@@ -91,7 +86,7 @@ func continueConsumers(t *testing.T, f fixture) {
 		wantLeftOffsets(t, n)
 		wantDuplicates(t, n, "batch", "payments", 0, 1, 2)
 		wantDuplicates(t, n, "results", "invoices", 2, 3)
-		pendingOfHolders(t, workers)
+		pendingOf(t, workers, leftHolders)
 		storetest.Must(t, n.Close())
 	}
 
@@ -107,7 +102,7 @@ func continueConsumers(t *testing.T, f fixture) {
 		t.Errorf("the next result is at %+v: %v", placed, err)
 	}
 
-	pending := pendingOfHolders(t, workers)
+	pending := pendingOf(t, workers, leftHolders)
 	var b group.Batch
 	defer b.Release()
 	storetest.Must(t, workers.TakeFrom(t.Context(), group.Request{Topic: "orders", Max: 1, Holder: "ann"}, &b))
@@ -119,12 +114,7 @@ func continueConsumers(t *testing.T, f fixture) {
 
 // openConsumers opens a node and its work queue, with a clock that continues at the newest message.
 func openConsumers(t *testing.T, f fixture) (*embedded.Node, *group.Group) {
-	var newest int64
-	for _, m := range f.messages {
-		newest = max(newest, m.StoreTimestamp)
-	}
-	clock := func() time.Time { return time.UnixMilli(newest).Add(time.Minute) }
-	o := warmlog.Options{Clock: clock, Deduplication: keyWindow, LockWait: time.Minute}
+	o := warmlog.Options{Clock: f.clock(time.Minute), Deduplication: keyWindow, LockWait: time.Minute}
 	n, err := embedded.Open(t.Context(), f.dir(), embedded.Options{Store: o})
 	storetest.Must(t, err)
 	t.Cleanup(func() { _ = n.Close() }) // the test closes it if it checks the error
@@ -160,15 +150,15 @@ func wantDuplicates(t *testing.T, n *embedded.Node, key, topic string, want ...i
 	}
 }
 
-// pendingOfHolders returns the receipts of a work queue, which must be those of leftHolders.
-func pendingOfHolders(t *testing.T, workers *group.Group) (pending []group.Lease) {
+// pendingOf returns the receipts of a work queue, which must be those of some holders.
+func pendingOf(t *testing.T, workers *group.Group, holders []string) (pending []group.Lease) {
 	t.Helper()
 	for lease, err := range workers.Pending(t.Context(), "orders", 0, group.First) {
 		storetest.Must(t, err)
 		pending = append(pending, lease)
 	}
-	if !slices.EqualFunc(pending, leftHolders, func(l group.Lease, holder string) bool { return l.Holder == holder }) {
-		t.Fatalf("the receipts are %#v, want the holders %q", pending, leftHolders)
+	if !slices.EqualFunc(pending, holders, func(l group.Lease, holder string) bool { return l.Holder == holder }) {
+		t.Fatalf("the receipts are %#v, want the holders %q", pending, holders)
 	}
 	return pending
 }
@@ -192,21 +182,16 @@ func TestLagsShowTheCommitsOfReleases(t *testing.T) {
 	})
 }
 
-func TestConsumersOfLastRelease(t *testing.T) {
+// Release 0.4 reads no records of commits and no names of holders. The older records must not undo what it has done.
+func TestChangesOfRelease04OutlastOlderCommits(t *testing.T) {
 	t.Parallel()
-	closedAndKilled(t, "consumers", leaveConsumers, continueConsumers)
-}
-
-// closedAndKilled lets the last release leave both stores of a kind, and checks them.
-func closedAndKilled(
-	t *testing.T, kind string, leave func(*testing.T, release, string) string, check func(*testing.T, fixture),
-) {
-	for _, kind := range []string{kind, kind + killedSuffix} {
-		t.Run(kind, func(t *testing.T) {
-			t.Parallel()
-			root := leave(t, lastRelease, kind)
-			saveIfRecording(t, root)
-			check(t, fixtureIn(t, root))
-		})
+	f := unpack(t, "51f4e1b-returned")
+	for range 2 { // Close saves the offsets
+		n, workers := openConsumers(t, f)
+		for group, offset := range map[string]int64{"billing": 3, "audit": 25, "filter": 0, "rewound": 2} {
+			wantOffset(t, n, "orders", group, offset)
+		}
+		pendingOf(t, workers, append([]string{""}, leftHolders[1:]...)) // it has popped the first order again
+		storetest.Must(t, n.Close())
 	}
 }

@@ -1,28 +1,56 @@
-// Package upgrade tests that the stores of each release open whole, and that a cluster can be upgraded node by node.
+// Package upgrade tests the two promises against real releases: what any release has stored opens whole, and the
+// programs and groups of the last release can be upgraded.
 //
-//	stores_test.go                the committed stores: messages, keys, progress, epochs, delay levels
+// # Stores
+//
+// The stores of all releases are committed, so their tests build no release. testdata/README.md at the root lists their
+// kinds. These files check each store:
+//
+//	stores_test.go                messages, keys and the output of cat
+//	unchanged_linux_test.go       an upgrade with unchanged options deletes nothing
+//
+// These check the stores of some kinds. Most also have the function with which a release leaves such a store:
+//
 //	work_linux_test.go            timers, leases, open transactions, users, and the values in etcd
-//	amended_linux_test.go         trims, and the large tables of a killed store
+//	pair_linux_test.go            settings, deletions, ages, batches and backups of a pair of brokers
 //	consumers_linux_test.go       records of commits, results, batch keys and holders
 //	topics_linux_test.go          topics with limits, deletions and headers, also with an archive
+//	archive_branch_linux_test.go  the branches of an archive
+//	amended_linux_test.go         the large tables of a killed store
+//	trim_linux_test.go            trims and their summary
 //	history_linux_test.go         a slave that has started over, and is a source
-//	voters_linux_test.go          the state of voters, and their upgrade one by one
+//	voters_linux_test.go          the state of voters
 //	format1_test.go               the migration of format 1
-//	newer_test.go                 files of later releases
 //	adoption_test.go              which stores count as adopted
 //	retention_linux_test.go       the retention of serve in adopted stores
-//	rolling_linux_test.go         each release and this code in one cluster, under load
-//	writers_linux_test.go         each release as master and as slave of this code, with many writers
-//	offsets_test.go               the offsets of groups at embedded nodes of releases and of this code
-//	wire1_linux_test.go           release 0.1 and this code in one pair, by RocketMQ's protocol
-//	tool_test.go                  builds the tools
-//	embedded_test.go              builds programs that embed a node
-//	process_linux_test.go         brokers as processes
-//	client_linux_test.go          requests of RocketMQ's clients
-//	load_linux_test.go            a producer that checks its acknowledgements
+//	spared_test.go                the segments that release 0.6 keeps above a limit
+//	newer_test.go                 files of later releases
 //
-// The tools of releases are built from the git history. After a release, set lastRelease to its commit, keep the
-// former one in earlierReleases, and add its stores to testdata:
+// # Groups and programs
 //
-//	WARMLOG_TESTS=long go test ./tests/upgrade -run OfLastRelease -record
+// The other tests run the last release beside the working tree. They build its tool and testdata/nodeproc from the git
+// history, and are long tests. The most important ones are in these files:
+//
+//	rolling_linux_test.go         brokers are upgraded under load, as a static pair and with etcd
+//	voters_linux_test.go          the same with voters
+//	embedded_linux_test.go        the same for embedded nodes; archives, trims and deletions between releases
+//	recognition_linux_test.go     the last release does not take a new node for an old one
+//	examples_test.go              the examples of the last release compile
+//
+// # After a release
+//
+//  1. If the release has added a record or a file, let a function in record_linux_test.go leave it, and let a test check
+//     it. Then set lastRelease in tool_test.go to the first seven digits of its commit.
+//  2. Add its stores to testdata with the command below, which needs etcd and replaces no store. Add them to
+//     testdata/README.md.
+//  3. Let watermill/go.mod require the release, because its replace directive has no effect for the users of that
+//     module. "go test ./tests/repo -run FetchedModules" prints the version.
+//  4. Look for changed meanings, which no compiler shows. Compare the documentation of the public packages with that of
+//     the former release. Try each changed sentence about a default, a limit or a callback with both releases, and
+//     compare their benchmarks in alternating runs. Repair what a program would notice.
+//  5. Add the commit to CHANGELOG.md.
+//
+// This command records the stores:
+//
+//	WARMLOG_TESTS=long go test ./tests/upgrade -run 'TestRecord$' -record
 package upgrade

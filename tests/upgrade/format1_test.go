@@ -103,7 +103,7 @@ func TestDurableOffsetOfFormat1Holds(t *testing.T) {
 			t.Fatalf("%+v: %v", m, err)
 		}
 	}
-	if n := quarantined(t, f); n != 0 || len(s.Corruptions()) != 1 {
+	if n := quarantined(t, f.Store); n != 0 || len(s.Corruptions()) != 1 {
 		t.Errorf("%d bytes in quarantine; corrupt: %v", n, s.Corruptions())
 	}
 }
@@ -130,8 +130,8 @@ func TestTruncationOfFormat1IsCompleted(t *testing.T) {
 
 			s := open(t, f.dir(), warmlog.Options{Role: getmessage.Slave})
 			wantMessages(t, s, f.messages[:kept])
-			if removed := last.PhysicalOffset - cut - 2*last.Size; steps == 0 && quarantined(t, f) < removed {
-				t.Errorf("%d bytes in quarantine, want at least %d", quarantined(t, f), removed)
+			if removed := last.PhysicalOffset - cut - 2*last.Size; steps == 0 && quarantined(t, f.Store) < removed {
+				t.Errorf("%d bytes in quarantine, want at least %d", quarantined(t, f.Store), removed)
 			}
 			storetest.Must(t, s.SetRole(t.Context(), getmessage.Master))
 			storetest.Append(t, s, "new", 0, 0, 10)

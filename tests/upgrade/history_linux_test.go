@@ -1,7 +1,6 @@
 package upgrade_test
 
 import (
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -16,11 +15,10 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
-// leaveHistory lets a slave of a release start over, and then keep messages that its master deletes. It returns the
-// directory of the fixture, whose store is the slave's.
-func leaveHistory(t *testing.T, r release) string {
-	f := newFixture(t, r, "history")
-	m := nodeproc.Config{Dir: filepath.Join(f.root, "master"), Listen: testport.Address(t), MaxBytes: 256 << 10}
+// leaveHistory lets a slave of a release start over, and then keep messages that its master deletes. The store of the
+// fixture is the slave's.
+func leaveHistory(t *testing.T, r release, f fixture) {
+	m := nodeproc.Config{Dir: f.path("master"), Listen: testport.Address(t), MaxBytes: 256 << 10}
 	s := nodeproc.Config{Dir: f.dir(), Listen: testport.Address(t), Master: m.Listen}
 	master, slave := r.embed(t, m), r.embed(t, s)
 	master.AwaitLeading(slave)
@@ -62,17 +60,16 @@ func leaveHistory(t *testing.T, r release) string {
 	})
 	master.Close()
 	slave.Close()
-	return f.finish(t, r)
 }
 
 // continueHistory checks that the slave still knows its gap, and the master its source.
 func continueHistory(t *testing.T, f fixture) {
 	storetest.Must(t, open(t, f.dir(), warmlog.Options{}).Close())
 	gaps, err := layout.ReadGaps(f.Store)
-	if err != nil || len(gaps) == 0 || quarantined(t, f) == 0 {
-		t.Errorf("the gaps are %+v, and %d bytes are in quarantine: %v", gaps, quarantined(t, f), err)
+	if err != nil || len(gaps) == 0 || quarantined(t, f.Store) == 0 {
+		t.Errorf("the gaps are %+v, and %d bytes are in quarantine: %v", gaps, quarantined(t, f.Store), err)
 	}
-	master := open(t, filepath.Join(f.root, "master"), warmlog.Options{ReadOnly: true})
+	master := open(t, f.path("master"), warmlog.Options{ReadOnly: true})
 	nodes := parts.Of(master).Queues.Sources().List()
 	if !slices.ContainsFunc(nodes, func(n sources.Node) bool { return n.Standing == sources.Source }) {
 		t.Errorf("none of %+v is a source", nodes)
@@ -82,11 +79,4 @@ func continueHistory(t *testing.T, f fixture) {
 func TestGapsAndSourcesAreContinued(t *testing.T) {
 	t.Parallel()
 	eachStore(t, "*-history", continueHistory)
-}
-
-func TestHistoryOfLastRelease(t *testing.T) {
-	t.Parallel()
-	root := leaveHistory(t, lastRelease)
-	saveIfRecording(t, root)
-	continueHistory(t, fixtureIn(t, root))
 }

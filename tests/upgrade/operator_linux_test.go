@@ -30,10 +30,10 @@ func TestToolOperatesBrokersOfLastRelease(t *testing.T) {
 			t.Fatalf("%s prints %s, want %s", line, got, text)
 		}
 	}
-	want(master, "status", `"accepts":true,"state":"accepts messages","acks":1,"slaves":[{"haAddress"`)
+	want(master, "status", `"accepts":true,"state":"accepts messages","acks":1,"slaves":[{"node":"broker-1"`)
 	want(master, "reset --group billing --topic Orders --queue 0 --to 0", `"offset":0,"lag":1}`)
 	want(master, "lags", `{"group":"billing","topic":"Orders","lag":1,`)
-	want(slave, "reset --group billing --topic Orders --to now", "is a slave")
+	want(slave, "reset --group billing --topic Orders --to now", `"offset":1,"lag":0}`)
 	master.kill()
 	waitfor.Text(t, "the link of the slave", `"connected":false`, func() string { return output(slave, "status") })
 	want(slave, "promote", `"role":"master"`)

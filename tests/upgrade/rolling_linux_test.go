@@ -12,18 +12,27 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/etcdtest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
-	"github.com/warmlog/warmlog/replication"
 )
 
 // newMember returns a node whose acknowledgements need a slave. Its log has several segments by the end of a test.
 func newMember(t *testing.T, id int) *node {
+	n := newNode(t, t.TempDir())
+	n.flags = []string{"--broker-id", fmt.Sprint(id), "--in-sync=1", "--segment-size=65536", anyDiskUse, secretFlag(t)}
+	return n
+}
+
+func secretFlag(t *testing.T) string {
 	secret := filepath.Join(t.TempDir(), "secret")
 	storetest.Must(t, os.WriteFile(secret, []byte("the same for all brokers"), 0o600))
-	n := newNode(t, t.TempDir())
-	n.flags = []string{
-		"--broker-id", fmt.Sprint(id), "--in-sync=1", "--segment-size=65536", anyDiskUse, "--secret-file", secret,
-	}
-	return n
+	return "--secret-file=" + secret
+}
+
+// newPair returns a static master and its slave.
+func newPair(t *testing.T) (master, slave *node) {
+	master, slave = newMember(t, 0), newMember(t, 1)
+	master.flags = append(master.flags, "--replica", slave.ha())
+	slave.flags = append(slave.flags, "--replica", master.ha(), "--master-ha", master.ha())
+	return master, slave
 }
 
 func (n *node) promote() {
@@ -53,9 +62,7 @@ func (l *load) shareProgress(master *node) {
 
 func TestStaticPairIsUpgradedNodeByNode(t *testing.T) {
 	t.Parallel()
-	a, b := newMember(t, 0), newMember(t, 1)
-	a.flags = append(a.flags, "--replica", b.ha())
-	b.flags = append(b.flags, "--replica", a.ha(), "--master-ha", a.ha())
+	a, b := newPair(t)
 	a.start(lastRelease)
 	b.start(lastRelease)
 	l := startLoad(t, a, b)
@@ -81,29 +88,30 @@ func TestStaticPairIsUpgradedNodeByNode(t *testing.T) {
 	l.finish()
 }
 
-// clusterState is the output of the command cluster.
-type clusterState struct {
-	Epoch  int64
-	Leader *replication.Member
-	InSync []replication.Member
-}
-
-func (r release) cluster(t *testing.T, etcd *etcdtest.Server) (c clusterState, err error) {
-	out, err := r.try(t, "cluster", "--json", "--lease", "etcd://"+etcd.Address)
-	if err != nil {
-		return c, err
-	}
-	return c, json.Unmarshal(out, &c)
+// awaitInSync waits until the tool of a release shows a leader, and an in-sync set of some size.
+func (r release) awaitInSync(t *testing.T, size int, leaseFlags ...string) {
+	t.Helper()
+	waitfor.State(t, "the in-sync set", func() (string, bool) {
+		var state struct {
+			Leader *json.RawMessage
+			InSync []json.RawMessage
+		}
+		out, err := r.try(t, append([]string{"cluster", "--json"}, leaseFlags...)...)
+		if err == nil {
+			err = json.Unmarshal(out, &state)
+		}
+		return fmt.Sprint(string(out), err), state.Leader != nil && len(state.InSync) == size
+	})
 }
 
 func TestElectingClusterIsUpgradedNodeByNode(t *testing.T) {
 	t.Parallel()
 	lastRelease.tool(t)
-	etcd := etcdtest.Start(t)
+	lease := "--lease=etcd://" + etcdtest.Start(t).Address
 	nodes := []*node{newMember(t, 1), newMember(t, 2), newMember(t, 3)}
 	a, b, c := nodes[0], nodes[1], nodes[2]
 	for _, n := range nodes {
-		n.flags = append(n.flags, "--lease", "etcd://"+etcd.Address)
+		n.flags = append(n.flags, lease, "--lease-ttl=4s")
 	}
 	a.start(lastRelease, "--init")
 	b.start(lastRelease)
@@ -115,10 +123,7 @@ func TestElectingClusterIsUpgradedNodeByNode(t *testing.T) {
 		running := slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return n.running == nil })
 		l.advance()
 		for _, r := range []release{lastRelease, today} {
-			waitfor.State(t, "the in-sync set", func() (string, bool) {
-				state, err := r.cluster(t, etcd)
-				return fmt.Sprint(state, err), state.Leader != nil && len(state.InSync) == len(running)
-			})
+			r.awaitInSync(t, len(running), lease)
 		}
 		leader := l.advance()
 		l.shareProgress(leader)
@@ -152,6 +157,11 @@ func TestElectingClusterIsUpgradedNodeByNode(t *testing.T) {
 		}
 	}
 	handOver(upgraded, (*node).stop, lastRelease)
+	for _, n := range nodes {
+		if settle(); n.release != today {
+			n.start(today)
+		}
+	}
 	settle()
 	l.finish()
 }

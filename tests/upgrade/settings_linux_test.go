@@ -12,23 +12,11 @@ import (
 
 func TestSettingsPassBetweenReleases(t *testing.T) {
 	t.Parallel()
-	a, b := newMember(t, 0), newMember(t, 1)
-	a.flags = append(a.flags, "--replica", b.ha())
-	b.flags = append(b.flags, "--replica", a.ha(), "--master-ha", a.ha())
+	a, b := newPair(t)
 	setQueues := func(n *node, topic string, queues int) { n.client().retry(brokertest.CreateTopic(topic, queues)) }
-	deleteTopic := func(n *node, topic string) {
-		n.client().retry(request(remoting.DeleteTopicInBroker, "", fields{"topic": topic}))
-	}
 	await := func(n *node, topic, part string) {
 		t.Helper()
-		waitfor.State(t, fmt.Sprint(part, " in ", topic), func() (string, bool) {
-			answer, err := n.client().try(request(remoting.GetTopicConfig, "", fields{"topic": topic}))
-			text := fmt.Sprint(err)
-			if err == nil {
-				text = string(answer.Body)
-			}
-			return text, strings.Contains(text, part)
-		})
+		n.client().awaitText(remoting.GetTopicConfig, fields{"topic": topic}, part)
 	}
 	const deleted = "No topic"
 
@@ -37,14 +25,14 @@ func TestSettingsPassBetweenReleases(t *testing.T) {
 	for _, topic := range []string{"Changed", "Early", "Late"} {
 		setQueues(a, topic, 3)
 	}
-	deleteTopic(a, "Early")
+	a.client().retry(deleteTopic("Early"))
 	await(b, "Late", `"writeQueueNums":3`)
 	await(b, "Early", deleted)
 
 	b.promote()
 	setQueues(b, "Changed", 5)
 	setQueues(b, "Early", 7)
-	deleteTopic(b, "Late")
+	b.client().retry(deleteTopic("Late"))
 	await(a, "Late", deleted)
 	b.stop()
 	b.start(today)

@@ -8,11 +8,16 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
-// Release 0.6 does not let records of progress push out a topic without groups while producers are idle.
+// Release 0.6 does not let records of progress push out a topic without groups while producers are idle. In the store
+// of 0.7, only the member Inherited of the state still shows which segments are from 0.6.
 func TestUpgradeKeepsTheSegmentsThatRelease06Spares(t *testing.T) {
 	t.Parallel()
+	eachStore(t, "*-spared", keepSparedSegments)
+}
+
+func keepSparedSegments(t *testing.T, f fixture) {
 	const jobs, limit = 1000, 192 << 10
-	dir, ctx := unpack(t, "c77eae7-spared").dir(), t.Context()
+	dir, ctx := f.dir(), t.Context()
 	o := storetest.ManualRetention(warmlog.Options{LockWait: time.Minute})
 	o.Retention.MaxBytes = limit
 	s := open(t, dir, o)

@@ -2,7 +2,10 @@ package upgrade_test
 
 import (
 	"bytes"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -10,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/testing/long"
+	"github.com/warmlog/warmlog/internal/testing/nodeproc"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/testproc"
 )
@@ -32,7 +36,7 @@ const moduleRoot = "../.."
 
 var (
 	toolsDir string
-	builds   sync.Map // of func() (string, error), by release
+	builds   sync.Map // of func() error, by the name of a file in toolsDir
 )
 
 func TestMain(m *testing.M) {
@@ -45,42 +49,87 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// tool returns the path of a release's tool, which it builds at the first call.
+// tool returns the path of a release's tool.
 func (r release) tool(t *testing.T) string {
 	t.Helper()
-	long.Test(t)
-	if r != today && exec.Command("git", "cat-file", "-e", string(r)+"^{commit}").Run() != nil {
-		t.Skip("needs git and the history of the repository")
-	}
-	build, _ := builds.LoadOrStore(r, sync.OnceValues(r.build))
-	path, err := build.(func() (string, error))()
-	storetest.Must(t, err)
+	return r.program(t, testproc.Tool)
+}
+
+// embed starts a program that embeds the package node of a release. The flags are those of testdata/nodeproc.
+func (r release) embed(t *testing.T, c nodeproc.Config, flags ...string) *nodeproc.Process {
+	t.Helper()
+	return nodeproc.Start(t, exec.Command(r.program(t, "./tests/upgrade/testdata/nodeproc"), flags...), c)
+}
+
+// once returns the path that the first call with a name has produced.
+func once(t *testing.T, name string, produce func(path string) error) string {
+	t.Helper()
+	path := filepath.Join(toolsDir, name)
+	first, _ := builds.LoadOrStore(name, sync.OnceValue(func() error { return produce(path) }))
+	storetest.Must(t, first.(func() error)())
 	return path
 }
 
-func (r release) build() (path string, err error) {
-	path = filepath.Join(toolsDir, "warmlog-"+string(r))
-	source := moduleRoot
-	var steps [][]string
-	if r != today {
-		source = path + ".source"
-		prefix := filepath.Base(source) + "/"
-		steps = [][]string{
-			{"git", "-C", moduleRoot, "archive", "--prefix", prefix, "-o", path + ".tar", string(r)},
-			{"tar", "-x", "-f", path + ".tar", "-C", toolsDir},
-		}
+// source returns the directory of a release's module.
+func (r release) source(t *testing.T) string {
+	t.Helper()
+	long.Test(t)
+	if r == today {
+		return moduleRoot
 	}
-	for _, step := range steps {
-		if out, err := exec.Command(step[0], step[1:]...).CombinedOutput(); err != nil {
-			return "", fmt.Errorf("%q: %w: %s", step, err, out)
-		}
+	if !hasLastRelease() {
+		t.Skip("needs git and the history of the repository")
 	}
-	return path, buildFrom(source, testproc.Tool, path)
+	return once(t, string(r), func(dir string) error {
+		for _, step := range []*exec.Cmd{
+			exec.Command("git", "-C", moduleRoot, "archive", "--prefix", string(r)+"/", "-o", dir+".tar", string(r)),
+			exec.Command("tar", "-x", "-f", dir+".tar", "-C", toolsDir),
+		} {
+			if out, err := step.CombinedOutput(); err != nil {
+				return fmt.Errorf("%s: %w: %s", step, err, out)
+			}
+		}
+		return nil
+	})
 }
 
-// buildFrom builds with -trimpath, so that the build cache serves a release although its directory is new.
-func buildFrom(source, pkg, path string) error {
-	return testproc.BuildFrom(source, pkg, path, "-trimpath")
+var hasLastRelease = sync.OnceValue(func() bool {
+	return exec.Command("git", "cat-file", "-e", string(lastRelease)+"^{commit}").Run() == nil
+})
+
+// addedFiles maps paths in the source of a release to the files of the working tree that a build puts there. All other
+// files are those of the release, so only these must compile with both.
+var addedFiles = map[string]string{
+	"tests/upgrade/testdata/topics/main.go":   "testdata/topics/main.go",
+	"tests/upgrade/testdata/nodeproc/main.go": "testdata/nodeproc/main.go",
+	"internal/testing/nodeproc/configured.go": "testdata/configured.go",
+}
+
+// program returns the path of a command of a release. It is built with -trimpath, so that the build cache serves a
+// release although its directory is new.
+func (r release) program(t *testing.T, pkg string) string {
+	t.Helper()
+	source := r.source(t)
+	return once(t, filepath.Base(pkg)+"-"+string(r), func(path string) error {
+		overlay, err := writeOverlay(path+".json", addedFiles)
+		if err != nil {
+			return err
+		}
+		return testproc.BuildFrom(source, pkg, path, "-trimpath", overlay)
+	})
+}
+
+// writeOverlay writes the file for the flag -overlay of the go command, and returns that flag. The keys are relative to
+// the module, and the values to the directory of the test.
+func writeOverlay(path string, files map[string]string) (flag string, err error) {
+	replaced := map[string]string{}
+	for name, content := range files {
+		if replaced[name], err = filepath.Abs(content); err != nil {
+			return "", err
+		}
+	}
+	text, err := json.Marshal(struct{ Replace map[string]string }{replaced})
+	return "-overlay=" + path, errors.Join(err, os.WriteFile(path, text, 0o600))
 }
 
 // try runs a command of a release's tool. Its error has the text of standard error.
@@ -103,4 +152,14 @@ func (r release) run(t *testing.T, args ...string) []byte {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	return out
+}
+
+// feed is run for a command that reads its standard input.
+func (r release) feed(t *testing.T, input io.Reader, args ...string) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), r.tool(t), args...)
+	cmd.Stdin = input
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("warmlog %q of %s: %v: %s", args, r, err, out)
+	}
 }

@@ -1,19 +1,16 @@
 package upgrade_test
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"reflect"
-	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/archive"
-	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -35,15 +32,10 @@ var (
 
 func numberedBody(offset int64) string { return fmt.Sprintf("%1000d", offset) }
 
-var buildTopics = sync.OnceValues(func() (string, error) { return lastRelease.buildProgram("topics") })
-
-// leaveTopics runs testdata/topics with the last release. It returns the directory of the fixture.
-func leaveTopics(t *testing.T, r release, kind string) string {
-	r.tool(t) // unpacks the source, or skips the test
-	program, err := buildTopics()
-	storetest.Must(t, err)
-	f := newFixture(t, r, kind)
-	args := []string{"-dir", f.dir(), fmt.Sprint("-killed=", strings.HasSuffix(kind, killedSuffix))}
+// leaveTopics runs testdata/topics.
+func leaveTopics(t *testing.T, r release, f fixture) {
+	program := r.program(t, "./tests/upgrade/testdata/topics")
+	args := []string{"-dir", f.dir(), fmt.Sprint("-killed=", f.isKilled())}
 	if f.isOfKind("archive") {
 		storetest.Must(t, os.MkdirAll(f.bucketDir(), 0o755))
 		args = append(args, "-archive", f.bucketDir())
@@ -51,19 +43,6 @@ func leaveTopics(t *testing.T, r release, kind string) string {
 	if out, err := exec.CommandContext(t.Context(), program, args...).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	return f.finish(t, r)
-}
-
-// newFixture returns the paths at which a release leaves a store.
-func newFixture(t *testing.T, r release, kind string) fixture {
-	root := filepath.Join(t.TempDir(), "warmlog-"+string(r)+"-"+kind)
-	return fixture{Store: layout.Store(filepath.Join(root, "store")), root: root}
-}
-
-// finish adds the messages that a release prints, and returns the directory of the fixture.
-func (f fixture) finish(t *testing.T, r release) string {
-	storetest.Must(t, os.WriteFile(filepath.Join(f.root, "messages.jsonl"), r.run(t, "cat", f.dir()), 0o644))
-	return f.root
 }
 
 // openNode opens a node in a directory, with the archive of the fixture.
@@ -156,11 +135,15 @@ func TestArchivesOfReleasesAreRestored(t *testing.T) {
 	})
 }
 
-func TestTopicsAndArchiveOfLastRelease(t *testing.T) {
+// A release that knows no archive would delete segments before their upload, so the store has a format of its own.
+func TestStoresWithAnArchiveKeepFormat3(t *testing.T) {
 	t.Parallel()
-	closedAndKilled(t, "topics", leaveTopics, continueTopics)
-	closedAndKilled(t, "archive", leaveTopics, func(t *testing.T, f fixture) {
-		continueTopics(t, f)
-		lastRelease.run(t, "verify", f.bucketDir()) // the upgrade can be taken back
+	eachStore(t, "*-archive*", func(t *testing.T, f fixture) {
+		for _, writer := range []string{"the release", "the working tree"} {
+			if state, err := os.ReadFile(f.State()); err != nil || bytes.Count(state, []byte("warmlog3")) != 2 {
+				t.Errorf("after %s, the state file has not two slots of format 3: %v", writer, err)
+			}
+			storetest.Must(t, f.openNode(t, f.dir()).Close())
+		}
 	})
 }

@@ -2,10 +2,7 @@ package upgrade_test
 
 import (
 	"encoding/json"
-	"errors"
-	"flag"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -18,7 +15,6 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker"
-	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/brokertest"
 	"github.com/warmlog/warmlog/internal/testing/etcdtest"
@@ -28,8 +24,6 @@ import (
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication/etcdlease"
 )
-
-var record = flag.Bool("record", false, "save the stores that the last release writes in testdata")
 
 var (
 	admin = remoting.Credentials{AccessKey: "admin", SecretKey: "admin-password"}
@@ -88,39 +82,57 @@ func dialEtcd(t *testing.T, etcd *etcdtest.Server) *clientv3.Client {
 	return c
 }
 
-// leaveWork lets the broker of a release accept work that it does not finish. It returns the directory of the fixture.
-func leaveWork(t *testing.T, r release) string {
-	r.tool(t)
-	etcd, root := etcdtest.Start(t), filepath.Join(t.TempDir(), "warmlog-"+string(r)+"-work")
+// adminFlag returns the flag that enables access control.
+func adminFlag(t *testing.T) string {
 	login := filepath.Join(t.TempDir(), "admin")
 	storetest.Must(t, os.WriteFile(login, []byte(admin.AccessKey+":"+admin.SecretKey), 0o600))
-	n := newNode(t, filepath.Join(root, "store"))
-	n.start(r, "--broker-id=1", "--lease", "etcd://"+etcd.Address, "--init", "--admin-file", login, anyDiskUse,
-		"--segment-size=65536", "--transaction-timeout=1h")
+	return "--admin-file=" + login
+}
+
+// leaveWork lets the broker of a release accept work that it does not finish. A broker that is to be killed also
+// deletes the segment with the timers and open transactions, so that the log has only their copies.
+func leaveWork(t *testing.T, r release, f fixture) {
+	etcd, n := etcdtest.Start(t), newNode(t, f.dir())
+	n.flags = []string{
+		"--broker-id=1", "--lease=etcd://" + etcd.Address, adminFlag(t), anyDiskUse, "--segment-size=65536",
+		"--transaction-timeout=1h",
+	}
+	n.start(r, "--init")
 	c := client{t, n.address(), admin}
 	var w work
+
+	c.retry(send("Later", 0, "level", fields{"DELAY": "18"})) // 2 hours
+	c.ask(send("Later", 0, "soon", fields{"TIMER_DELAY_SEC": "3000"}))
+	c.ask(send("Later", 0, "late", fields{"TIMER_DELAY_SEC": "36000"}))
+	timer := c.ask(send("Later", 0, "recalled", fields{"TIMER_DELAY_SEC": "3000"}))
+	w.Timer = fields{"topic": "Later", "recallHandle": field(timer, "recallHandle")}
+	w.Transaction = beginTransaction(c, "open")
+	beginTransaction(c, "checked")
+	if f.isKilled() {
+		n.start(r, "--retention-bytes=262144")
+		waitfor.True(t, "the deletion of the first segment", func() bool {
+			c.retry(send("Filler", 0, strings.Repeat("x", 20<<10), fields{"KEYS": "filler", "UNIQ_KEY": "filler"}))
+			c.ask(request(remoting.DeleteExpiredCommitLog, "", nil))
+			_, err := os.Stat(f.segment(0))
+			return os.IsNotExist(err)
+		})
+		n.start(r)
+	}
 
 	c.retry(send("Orders", 0, "0", nil))
 	for _, body := range []string{"1", "2", "3"} {
 		c.ask(send("Orders", 0, body, nil))
 	}
 	c.commit("billing", "Orders", 2)
+	awaitSaved(t, f.Offsets(), "billing")
 	_, leases := popped(t, c.ask(pop()))
 	c.ask(request(remoting.AckMessage, "", leases[0]))
 	w.Lease = leases[1]
 
-	c.ask(send("Later", 0, "level", fields{"DELAY": "18"})) // 2 hours
-	c.ask(send("Later", 0, "soon", fields{"TIMER_DELAY_SEC": "3000"}))
-	c.ask(send("Later", 0, "late", fields{"TIMER_DELAY_SEC": "36000"}))
-	timer := c.ask(send("Later", 0, "recalled", fields{"TIMER_DELAY_SEC": "3000"}))
-	w.Timer = fields{"topic": "Later", "recallHandle": field(timer, "recallHandle")}
-
 	c.ask(endTransaction(beginTransaction(c, "committed"), message.SysFlagCommit))
 	c.ask(endTransaction(beginTransaction(c, "rolled-back"), message.SysFlagRollback))
-	w.Transaction = beginTransaction(c, "open")
-	beginTransaction(c, "checked")
 
-	c.ask(request(remoting.CreateUser, `{"password":"`+shop.SecretKey+`"}`, fields{"username": shop.AccessKey}))
+	c.ask(createUser(shop))
 	const policy = `{"policies":[{"entries":[{"decision":"Allow","actions":["Pub"],"resource":"Topic:Orders"}]}]}`
 	c.ask(request(remoting.CreateACL, policy, fields{"subject": "User:" + shop.AccessKey}))
 
@@ -130,13 +142,20 @@ func leaveWork(t *testing.T, r release) string {
 	for _, kv := range values.Kvs {
 		w.Etcd[string(kv.Key)] = string(kv.Value)
 	}
-	n.stop()
+	f.end(n)
 	w.Stopped = time.Now().UTC()
 	text, err := json.Marshal(w)
 	storetest.Must(t, err)
-	storetest.Must(t, os.WriteFile(filepath.Join(root, "work.json"), text, 0o644))
-	storetest.Must(t, os.WriteFile(filepath.Join(root, "messages.jsonl"), r.run(t, "cat", n.dir), 0o644))
-	return root
+	f.write(t, "work.json", text)
+}
+
+// awaitSaved waits until a file has some text.
+func awaitSaved(t *testing.T, path, text string) {
+	t.Helper()
+	waitfor.Text(t, path, text, func() string {
+		content, _ := os.ReadFile(path) // it may not exist yet
+		return string(content)
+	})
 }
 
 // successor is today's broker on a store with waiting work.
@@ -149,23 +168,16 @@ type successor struct {
 
 // succeed opens the broker with a clock that continues where that of the release has stopped.
 func succeed(t *testing.T, f fixture, o broker.Options) *successor {
-	s := &successor{work: fixtures.Lines[work](t, filepath.Join(f.root, "work.json"))[0]}
+	s := &successor{work: fixtures.Lines[work](t, f.path("work.json"))[0]}
 	began := time.Now()
 	o.Store.Clock = func() time.Time {
 		return s.Stopped.Add(time.Since(began) + time.Duration(s.hours.Load())*time.Hour)
 	}
-	o.Dir, o.Name, o.Listen, o.HA = f.dir(), "broker-a", "127.0.0.1:0", "127.0.0.1:0"
-	o.Store.LockWait = time.Minute
+	o.Dir = f.dir()
 	o.Transactions = broker.TransactionOptions{
 		Timeout: time.Hour, CheckInterval: 10 * time.Millisecond, MaxChecks: 1 << 30,
 	}
-	var err error
-	o.Users, err = acl.Load(f.dir(), admin)
-	storetest.Must(t, err)
-	s.Broker, err = broker.Open(t.Context(), o)
-	storetest.Must(t, err)
-	t.Cleanup(func() { storetest.Must(t, s.Close()) })
-	s.client = client{t, s.Address(), admin}
+	s.Broker, s.client = openBroker(t, o)
 	waitfor.Call(t, "the master", s.Node().Ready)
 	return s
 }
@@ -174,15 +186,9 @@ func succeed(t *testing.T, f fixture, o broker.Options) *successor {
 func (s *successor) awaitBodies(topic, want string) {
 	s.t.Helper()
 	waitfor.Equal(s.t, "the messages of "+topic, want, func() string {
-		var bodies []string
-		for v, err := range s.Store().Messages(s.t.Context(), topic, 0, 0) {
-			if !errors.Is(err, warmlog.ErrUnknownQueue) {
-				storetest.Must(s.t, err)
-				bodies = append(bodies, string(v.Body()))
-			}
-		}
-		slices.Sort(bodies)
-		return strings.Join(bodies, " ")
+		all := strings.Fields(bodies(s.t, s.Store(), topic))
+		slices.Sort(all)
+		return strings.Join(all, " ")
 	})
 }
 
@@ -241,13 +247,13 @@ func (s *successor) finishWork() {
 
 func TestWaitingWorkIsContinued(t *testing.T) {
 	t.Parallel()
-	eachStore(t, "*-work", func(t *testing.T, f fixture) { succeed(t, f, broker.Options{}).finishWork() })
+	eachStore(t, "*-work*", func(t *testing.T, f fixture) { succeed(t, f, broker.Options{}).finishWork() })
 }
 
 // The messages of a release count as those of clients: a retry needs the same key and the same body.
 func TestRetriesAreFoundAfterAnUpgrade(t *testing.T) {
 	t.Parallel()
-	eachStore(t, "*-work", func(t *testing.T, f fixture) {
+	eachStore(t, "*-work*", func(t *testing.T, f fixture) {
 		var o broker.Options
 		o.Store.Deduplication = warmlog.Deduplication{Window: time.Hour, MaxBytes: 1 << 20}
 		s := succeed(t, f, o)
@@ -261,10 +267,10 @@ func TestRetriesAreFoundAfterAnUpgrade(t *testing.T) {
 // The broker finds itself in the in-sync set that the release has stored, and leads the next epoch without Init.
 func TestValuesInEtcdAreContinued(t *testing.T) {
 	t.Parallel()
-	eachStore(t, "*-work", func(t *testing.T, f fixture) {
+	eachStore(t, "*-work*", func(t *testing.T, f fixture) {
 		etcd := etcdtest.Start(t)
 		direct := dialEtcd(t, etcd)
-		for key, value := range fixtures.Lines[work](t, filepath.Join(f.root, "work.json"))[0].Etcd {
+		for key, value := range fixtures.Lines[work](t, f.path("work.json"))[0].Etcd {
 			_, err := direct.Put(t.Context(), key, value)
 			storetest.Must(t, err)
 		}
@@ -284,26 +290,6 @@ func TestValuesInEtcdAreContinued(t *testing.T) {
 		}
 		s.finishWork()
 	})
-}
-
-func TestWorkOfLastRelease(t *testing.T) {
-	t.Parallel()
-	root := leaveWork(t, lastRelease)
-	saveIfRecording(t, root)
-	succeed(t, fixtureIn(t, root), broker.Options{}).finishWork()
-}
-
-// saveIfRecording adds the directory of a fixture to testdata, if the flag -record is set.
-func saveIfRecording(t *testing.T, root string) {
-	if !*record {
-		return
-	}
-	archive := fixtures.ReleaseArchive(strings.TrimPrefix(filepath.Base(root), "warmlog-"))
-	tar := exec.Command("tar", "-czS", "--numeric-owner", "-f", archive, filepath.Base(root))
-	tar.Dir = filepath.Dir(root)
-	if out, err := tar.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
 }
 
 // The stores of the kind "broker" have the progress of a group, and five messages in each of three delay levels. Those

@@ -19,12 +19,10 @@ func TestLastReleaseLeadsAndFollowsWithManyWriters(t *testing.T) {
 }
 
 func confirmManyWriters(t *testing.T, ofMaster, ofSlave release, durability string) {
-	master, slave := newMember(t, 0), newMember(t, 1)
-	master.flags = append(master.flags, durability, "--replica", slave.ha())
-	slave.flags = append(slave.flags, durability, "--replica", master.ha(), "--master-ha", master.ha())
+	master, slave := newPair(t)
 	start := func() *load {
-		master.start(ofMaster)
-		slave.start(ofSlave)
+		master.start(ofMaster, durability)
+		slave.start(ofSlave, durability)
 		return startLoadAt(t, pace{producers: 64}, master, slave)
 	}
 	start().finish()

@@ -3,6 +3,6 @@
 //
 // The child calls [Serve], and the test [Start]. They speak JSON-RPC on the child's standard input and output.
 //
-// service.go uses only the API of release 0.4, because tests/upgrade also builds that file in the source of a release.
-// For the same reason, commit.go and take.go use only the API of release 0.5.
+// tests/upgrade also calls the child of the last release, which has its own version of this package. So keep the names
+// and the JSON of the calls. It also adds its file testdata/configured.go to both versions.
 package nodeproc
