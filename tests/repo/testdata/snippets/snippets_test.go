@@ -43,7 +43,7 @@ import (
 )
 
 // These imports are only for the fragments.
-var _, _, _, _, _ = fmt.Sprint, log.Print, s3.New, progress.NewGroup, replication.At
+var _, _, _, _, _ = fmt.Sprint, log.Print, s3.New, progress.NewFile, replication.At
 var _, _, _, _, _, _ = bytes.TrimSpace, tls.Dial, x509.NewCertPool, consumequeue.Lower, metrics.Handler, offline.Verify
 
 // The variables that fragments use without declaring them. Each fragment gets new ones.

@@ -1,0 +1,35 @@
+package nameservice_test
+
+import (
+	"net"
+	"sync"
+	"testing"
+
+	"github.com/warmlog/warmlog/broker/acl"
+	"github.com/warmlog/warmlog/broker/nameservice"
+	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
+)
+
+func TestUsersProtectEachListener(t *testing.T) {
+	users, err := acl.Load(t.TempDir(), remoting.Credentials{AccessKey: "admin", SecretKey: "secret"})
+	storetest.Must(t, err)
+	s := nameservice.NewServer(remoting.Options{})
+	s.Users = users
+	var serving sync.WaitGroup
+	defer serving.Wait()
+	defer s.Close()
+	for range 2 {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		storetest.Must(t, err)
+		serving.Go(func() { _ = s.Serve(l) }) // until Close
+		c, err := remoting.Dial(t.Context(), l.Addr().String(), remoting.Options{})
+		storetest.Must(t, err)
+		answer, err := c.Call(t.Context(), &remoting.Command{Code: remoting.RegisterBroker})
+		storetest.Must(t, err)
+		if answer.Code != remoting.NoPermission {
+			t.Errorf("an unsigned registration gets code %d: %s", answer.Code, answer.Remark)
+		}
+		storetest.Must(t, c.Close())
+	}
+}
