@@ -114,7 +114,8 @@ func TestVisibleDoesNotAllocate(t *testing.T) {
 func BenchmarkVisible(b *testing.B) {
 	for _, name := range []string{"waiters=0", "waiters=100"} {
 		b.Run(name, func(b *testing.B) {
-			ws := waiters.New(func(string, int32) getmessage.Queue { return nil }, func() getmessage.Role { return getmessage.Master })
+			noQueue := func(string, int32) getmessage.Queue { return nil }
+			ws := waiters.New(noQueue, func() getmessage.Role { return getmessage.Master })
 			defer ws.Close()
 			if name == "waiters=100" {
 				for id := range int32(100) {
