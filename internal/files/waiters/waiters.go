@@ -234,7 +234,8 @@ func (ws *Waiters) cancel(w *waiter) bool {
 // queue's bounds include them. While there are no waiters it costs one atomic load.
 func (ws *Waiters) Visible(topic string, queueID int32, first int64, entries []byte) {
 	if ws.Len() > 0 {
-		ws.wake(queueName{topic, queueID}, getmessage.Arrived, func(w *waiter) bool { return w.matches(first, entries) })
+		matches := func(w *waiter) bool { return w.matches(first, entries) }
+		ws.wake(queueName{topic, queueID}, getmessage.Arrived, matches)
 	}
 }
 
