@@ -23,6 +23,8 @@ import (
 	"github.com/warmlog/warmlog/archive"
 )
 
+const defaultRegion = "us-east-1"
+
 type bucket struct {
 	client *minio.Core
 	keys   *keyring
@@ -44,15 +46,15 @@ func New(o Options) (archive.Bucket, error) {
 	if err != nil {
 		return nil, err
 	}
+	b := &bucket{keys: newKeyring(o), name: o.Bucket, url: o.String()}
 	if o.Transport == nil {
 		o.Transport = newTransport()
 	}
-	b := &bucket{keys: newKeyring(o), name: o.Bucket, url: o.String()}
 	if prefix := strings.Trim(o.Prefix, "/"); prefix != "" {
 		b.prefix = prefix + "/"
 	}
 	if !s3utils.IsAmazonEndpoint(*server) {
-		o.Region = cmp.Or(o.Region, s3utils.GetRegionFromURL(*server), "us-east-1")
+		o.Region = cmp.Or(o.Region, s3utils.GetRegionFromURL(*server), defaultRegion)
 	}
 	b.client, err = minio.NewCore(server.Host, &minio.Options{
 		Creds: b.keys.signing, Secure: server.Scheme == "https", Region: o.Region, BucketLookup: lookup,

@@ -9,13 +9,11 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/minio/minio-go/v7/pkg/credentials"
-
+	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/warmlog/warmlog/archive"
 )
 
@@ -30,24 +28,29 @@ func serveRoles(t *testing.T, signatures chan<- string) Options {
 	o := serve(t, func(w http.ResponseWriter, r *http.Request) {
 		switch last := filepath.Base(r.URL.Path); last {
 		case "token", "security-credentials":
+			w.Header().Set("X-Aws-Ec2-Metadata-Token-Ttl-Seconds", "300")
 			fmt.Fprint(w, "instance")
 		case "instance", "container":
-			fmt.Fprintf(w, `{"Code": "Success", "AccessKeyId": %q, "SecretAccessKey": "s"}`, last)
+			const keys = `{"Code": "Success", "AccessKeyId": %q, "SecretAccessKey": "s", "Expiration": %q}`
+			fmt.Fprintf(w, keys, last, "2999-01-01T00:00:00Z")
 		case "sts":
 			fmt.Fprint(w, `<AssumeRoleWithWebIdentityResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/">
 				<AssumeRoleWithWebIdentityResult><Credentials>
-				<AccessKeyId>web</AccessKeyId><SecretAccessKey>s</SecretAccessKey>
+				<AccessKeyId>web</AccessKeyId><SecretAccessKey>s</SecretAccessKey><SessionToken>t</SessionToken>
+				<Expiration>2999-01-01T00:00:00Z</Expiration>
 				</Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>`)
 		case "a":
 			signatures <- r.Header.Get("Authorization")
 			w.WriteHeader(http.StatusNoContent)
 		default:
 			w.WriteHeader(http.StatusForbidden)
-			fmt.Fprintf(w, "<Error><Code>Bad</Code><Message>%s</Message></Error>", r.FormValue("WebIdentityToken"))
+			const refusal = "<ErrorResponse><Error><Code>Bad</Code><Message>%s</Message></Error></ErrorResponse>"
+			fmt.Fprintf(w, refusal, r.FormValue("WebIdentityToken"))
 		}
 	})
 	t.Setenv("AWS_EC2_METADATA_SERVICE_ENDPOINT", o.Endpoint)
 	t.Setenv("AWS_ENDPOINT_URL_STS", o.Endpoint+"/sts")
+	t.Setenv("AWS_ROLE_ARN", "arn:aws:iam::123456789012:role/archive")
 	t.Setenv("AWS_EC2_METADATA_DISABLED", "false")
 	return o
 }
@@ -76,6 +79,10 @@ func TestEachSourceOfCredentialsOverridesTheLaterOnes(t *testing.T) {
 	want("web")
 	t.Setenv("AWS_PROFILE", "mine")
 	want("file")
+	const process = `credential_process = echo '{"Version": 1, "AccessKeyId": "process", "SecretAccessKey": "s"}'`
+	t.Setenv("AWS_CONFIG_FILE", file(t, "[profile tool]\n"+process))
+	t.Setenv("AWS_PROFILE", "tool")
+	want("process")
 	t.Setenv("AWS_ACCESS_KEY_ID", "environment")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "s")
 	want("environment")
@@ -88,9 +95,8 @@ func TestABrokenSourceIsNotReplacedByTheRoleOfTheInstance(t *testing.T) {
 	t.Setenv("AWS_ENDPOINT_URL_STS", o.Endpoint+"/refusing")
 	for name, value := range map[string]string{
 		"AWS_EC2_METADATA_DISABLED":          "TRUE",
-		"AWS_SECRET_ACCESS_KEY":              "HIDDEN",
 		"AWS_PROFILE":                        "missing",
-		"AWS_SHARED_CREDENTIALS_FILE":        file(t, "[default]\naws_secret_access_key HIDDEN"),
+		"AWS_SHARED_CREDENTIALS_FILE":        file(t, "[default]\ncredential_process = echo HIDDEN"),
 		"AWS_WEB_IDENTITY_TOKEN_FILE":        file(t, "HIDDEN"),
 		"AWS_CONTAINER_CREDENTIALS_FULL_URI": o.Endpoint + "/refusing",
 	} {
@@ -108,9 +114,12 @@ func TestABrokenSourceIsNotReplacedByTheRoleOfTheInstance(t *testing.T) {
 func TestCallsWaitForARenewalOnlyWithoutValidKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k, source := newKeyring(Options{}), make(chan string)
-		k.find = func() (credentials.Value, error) {
+		k.find = func() (aws.Credentials, error) {
 			key := <-source
-			return credentials.Value{AccessKeyID: key, SecretAccessKey: key, Expiration: time.Now().Add(time.Hour)}, nil
+			if key == "" {
+				return aws.Credentials{}, io.EOF
+			}
+			return aws.Credentials{AccessKeyID: key, SecretAccessKey: key, Expires: time.Now().Add(time.Hour)}, nil
 		}
 		for i, step := range []struct {
 			pause     time.Duration
@@ -131,54 +140,5 @@ func TestCallsWaitForARenewalOnlyWithoutValidKeys(t *testing.T) {
 			}
 			source <- step.next
 		}
-	})
-}
-
-func TestARenewalFollowsASourceThatIgnoresItsDeadline(t *testing.T) {
-	t.Setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", "http://127.0.0.1/container") // the transport opens no connection
-	synctest.Test(t, func(t *testing.T) {
-		var requests atomic.Int32
-		release := make(chan struct{})
-		k := newKeyring(Options{Transport: transportFunc(func(*http.Request) (*http.Response, error) {
-			key := "new"
-			if requests.Add(1) == 1 {
-				<-release
-				key = "late"
-			}
-			body := strings.NewReader(`{"AccessKeyId": "` + key + `", "SecretAccessKey": "s"}`)
-			return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(body)}, nil
-		})})
-		if err := k.prepare(t.Context()); !errors.Is(err, errNoKeys) {
-			t.Errorf("the first renewal returned %v", err)
-		}
-		must(t, k.prepare(t.Context()))
-		close(release)
-		synctest.Wait()
-		if keys, err := k.Retrieve(); keys.AccessKeyID != "new" {
-			t.Errorf("the key is %q, %v", keys.AccessKeyID, err)
-		}
-	})
-}
-
-func TestSearchesThatHangAreLimited(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var calls atomic.Int32
-		k, release := newKeyring(Options{}), make(chan struct{})
-		k.find = func() (credentials.Value, error) {
-			calls.Add(1)
-			<-release
-			return credentials.Value{AccessKeyID: "id", SecretAccessKey: "s"}, nil
-		}
-		for range 2 * maxSearches {
-			if err := k.prepare(t.Context()); !errors.Is(err, errNoKeys) {
-				t.Errorf("a renewal returned %v", err)
-			}
-		}
-		if calls.Load() != maxSearches {
-			t.Errorf("%d searches hang", calls.Load())
-		}
-		close(release)
-		synctest.Wait()
-		must(t, k.prepare(t.Context()))
 	})
 }

@@ -1,36 +1,18 @@
-// Package s3 keeps an archive in Amazon S3 or in a compatible server. Only a program that imports it links minio-go.
+// Package s3 keeps an archive in Amazon S3 or in a compatible server. Only a program that imports it links minio-go and
+// the AWS SDK.
 //
 // Invariant: an object counts as missing only if the server has answered NoSuchKey, and a list is either complete or
 // ends with an error.
 //
 // # Credentials
 //
-// The first of these sources that is configured supplies the credentials. Requests are never anonymous.
+// The keys in [Options] come first. Without them, the AWS SDK looks for credentials as it does for other programs: in
+// AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, in the profiles of ~/.aws, and in the role of a web identity, a
+// container or an EC2 instance. A profile supplies neither the region nor the endpoint of the bucket. Requests are
+// never anonymous.
 //
-//  1. The keys in [Options].
-//  2. AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN.
-//  3. The profile AWS_PROFILE in ~/.aws/credentials and ~/.aws/config, or in AWS_SHARED_CREDENTIALS_FILE and
-//     AWS_CONFIG_FILE. It may have keys, a credential_process or a single sign-on. Its role_arn, region and endpoint
-//     are ignored.
-//  4. The role of a web identity: AWS_WEB_IDENTITY_TOKEN_FILE and AWS_ROLE_ARN, at AWS_ENDPOINT_URL_STS if that is set.
-//  5. The role of a container: AWS_CONTAINER_CREDENTIALS_RELATIVE_URI or AWS_CONTAINER_CREDENTIALS_FULL_URI.
-//  6. The role of an EC2 instance, unless AWS_EC2_METADATA_DISABLED is true. AWS_EC2_METADATA_SERVICE_ENDPOINT replaces
-//     the address of its service.
-//
-// A call renews temporary credentials after half of their life, and others after a minute. A renewal fails after 90
-// seconds at the latest, even if its source cannot be interrupted, such as a file on a dead network mount. The next one
-// runs unless 100 such attempts still hang.
-//
-// # A credential_process
-//
-// The command runs without a shell, so variables and ~ are not expanded. Put double or single quotes around a path, an
-// argument or a value after = that contains a space, # or ;. The process gets no input. Its error output is discarded,
-// and errors quote neither the command nor its output. It may print 1 MiB.
-//
-// After a minute the process is killed together with its process group. The group is also killed if a child keeps the
-// output open for 5 seconds after the end of the process. If the program runs in the foreground of a terminal, the
-// process gets no group of its own, because it could then not ask for a password. Its children then keep running, but
-// they do not delay the next renewal.
+// A call renews temporary credentials after half of their life, and others after a minute. It does not wait for that
+// while the old ones are valid.
 //
 // # The bucket
 //

@@ -7,9 +7,9 @@ import (
 	"net/url"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
+	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"golang.org/x/sync/singleflight"
 )
@@ -17,24 +17,14 @@ import (
 // recheckAfter is the time after which keys without an expiry are read again, or a failed renewal is repeated.
 const recheckAfter = time.Minute
 
-const (
-	// renewalTimeout exceeds the timeouts of all sources. It ends the wait for a call that cannot be cancelled: a read
-	// from a named pipe or a dead network mount, a DNS lookup of minio-go, or a Transport that ignores its context.
-	renewalTimeout = 90 * time.Second
-	// maxSearches limits the searches that hang in such a call. Each can occupy a thread, and the Go runtime ends a
-	// program that has 10,000 threads.
-	maxSearches = 100
-)
-
 var errNoKeys = errors.New("found no credentials")
 
 // keyring keeps the credentials of a bucket, and renews them in a goroutine. minio-go would do that under a mutex, so
 // a source that hangs would block calls beyond the end of their contexts, even while the old keys are valid.
 type keyring struct {
-	find     func() (credentials.Value, error)
+	find     func() (aws.Credentials, error)
 	signing  *credentials.Credentials // the view of minio-go; its lock comes before mu
 	renewals singleflight.Group
-	searches atomic.Int32 // calls of find that have not returned
 
 	mu           sync.Mutex
 	keys, former credentials.Value
@@ -42,7 +32,7 @@ type keyring struct {
 }
 
 func newKeyring(o Options) *keyring {
-	k := &keyring{find: func() (credentials.Value, error) { return findKeys(o, defaultTimeouts) }}
+	k := &keyring{find: func() (aws.Credentials, error) { return findKeys(o) }}
 	k.signing = credentials.New(k)
 	return k
 }
@@ -71,41 +61,17 @@ func (k *keyring) prepare(ctx context.Context) error {
 	}
 }
 
-// search calls find, and abandons that call after renewalTimeout, so that the next renewal can run. A late result is
-// dropped, because it could replace newer keys.
-func (k *keyring) search() (credentials.Value, error) {
-	if k.searches.Load() >= maxSearches {
-		return credentials.Value{}, fmt.Errorf("%d earlier searches still hang: check the files of the credentials, "+
-			"or restart the program", maxSearches)
-	}
-	var keys credentials.Value
-	done := make(chan error, 1)
-	k.searches.Add(1)
-	go func() {
-		var err error
-		keys, err = k.find()
-		k.searches.Add(-1)
-		done <- err
-	}()
-	select {
-	case err := <-done:
-		return keys, err
-	case <-time.After(renewalTimeout):
-		return credentials.Value{}, fmt.Errorf("their source has not answered within %v", renewalTimeout)
-	}
-}
-
 func (k *keyring) renew() error {
-	keys, err := k.search()
-	incomplete := keys.AccessKeyID == "" || keys.SecretAccessKey == ""
-	if err == nil && incomplete {
-		err = errors.New("the access key or the secret key is empty")
-	}
+	found, err := k.find()
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.renewAt = time.Now().Add(recheckAfter)
 	if err != nil {
-		return fmt.Errorf("%w: %w", errNoKeys, err)
+		return fmt.Errorf("%w; %s, or check their source: %w", errNoKeys, setKeys, err)
+	}
+	keys := credentials.Value{
+		AccessKeyID: found.AccessKeyID, SecretAccessKey: found.SecretAccessKey, SessionToken: found.SessionToken,
+		Expiration: found.Expires, SignerType: credentials.SignatureV4,
 	}
 	k.former, k.keys = k.keys, keys
 	if !keys.Expiration.IsZero() {

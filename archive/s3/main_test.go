@@ -23,6 +23,8 @@ func TestMain(m *testing.M) {
 			_ = os.Unsetenv(name)
 		}
 	}
+	_ = os.Setenv("AWS_CONFIG_FILE", os.DevNull) // the SDK has found the home directory already
+	_ = os.Setenv("AWS_SHARED_CREDENTIALS_FILE", os.DevNull)
 	_ = os.Setenv("AWS_EC2_METADATA_DISABLED", "true")
 	tempdir.InMemory()
 	os.Exit(m.Run())

@@ -127,7 +127,7 @@ func refuseImport(dir string, own floor, imported string) (why string) {
 		return "only " + etcd + " may"
 	case strings.HasPrefix(imported, "github.com/prometheus/") && dir != prometheus && own < broker:
 		return "below the broker only " + prometheus + " may"
-	case strings.HasPrefix(imported, "github.com/minio/") && dir != s3 && own < tests:
+	case isOfS3(imported) && dir != s3 && own < tests:
 		return "only " + s3 + " may"
 	case imported == module+"/"+s3 && !isWithin(dir, "cmd") && own < tests:
 		return "only cmd and tests may"
@@ -145,6 +145,10 @@ func refuseImport(dir string, own floor, imported string) (why string) {
 		return "a program chooses its lease"
 	}
 	return ""
+}
+
+func isOfS3(imported string) bool {
+	return isWithin(imported, "github.com/minio") || isWithin(imported, "github.com/aws")
 }
 
 // isOfRaft reports whether a package is one of the libraries that package raftlease is built on.
@@ -210,6 +214,7 @@ func TestViolationsOfTheFloorsAreFound(t *testing.T) {
 		{"cmd/warmlog/a.go", ours("replication/raftlease"), ""},
 		{"a.go", `import "github.com/prometheus/client_golang/prometheus"`, "only metrics"},
 		{"archive/a.go", `import "github.com/minio/minio-go/v7"`, "only archive/s3"},
+		{"a.go", `import "github.com/aws/aws-sdk-go-v2/config"`, "only archive/s3"},
 		{"broker/a.go", ours("archive/s3"), "only cmd and tests"},
 		{"warmlogtest/a.go", ours("archive/s3"), "only cmd and tests"},
 		{"cmd/warmlog/a.go", ours("archive/s3"), ""},
