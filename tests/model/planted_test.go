@@ -163,7 +163,7 @@ var plantedBugs = []plantedBug{
 		New:  `return window > 0 && !planted("trims free unique keys") &&`,
 	}},
 	{name: "no trim frees a segment", seed: 496, needsDisk: true, edit: planted.Edit{
-		File: "trim_records.go",
+		File: "trim.go",
 		Old:  "	class.Origin = work.Releasing\n",
 		New: `class.Origin = work.Releasing
 			if planted("no trim frees a segment") {

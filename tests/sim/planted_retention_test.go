@@ -8,10 +8,10 @@ import "github.com/warmlog/warmlog/internal/testing/planted"
 var retentionBugs = []planted.Bug{
 	bug("records-not-carried", "internal/store/statelog/carried.go",
 		"if !isNeeded {", `if !isNeeded || planted("records-not-carried") {`),
-	bug("tombstones-expire-without-node", "deletion_state.go",
+	bug("tombstones-expire-without-node", "deletion.go",
 		"if s.groups == nil {", `if s.groups == nil && planted("tombstones-expire-without-node") { return nil }
 		if s.groups == nil {`),
-	bug("tombstones-expire-unsaved", "deletion_state.go",
+	bug("tombstones-expire-unsaved", "deletion.go",
 		"!s.states.IsSaved(work.OffsetQueue)",
 		`!s.states.IsSaved(work.OffsetQueue) && !planted("tombstones-expire-unsaved")`),
 	bug("uncopied-work-goes", "internal/store/retention/plan.go",
@@ -22,7 +22,7 @@ var retentionBugs = []planted.Bug{
 		"< maxSlaveWait:", `< maxSlaveWait || planted("age-waits-for-good"):`),
 	bug("failed-save-not-carried", "internal/store/statelog/carried.go",
 		"return !r.isSaved.Load(), nil", `return !r.isSaved.Load() && !planted("failed-save-not-carried"), nil`),
-	bug("repeats-hidden", "get_repeats.go",
+	bug("repeats-hidden", "pull.go",
 		"if lost <= s.log.Min() {", `if lost <= s.log.Min() || planted("repeats-hidden") {`),
 	bug("repeats-trimmed", "internal/store/retention/repeats.go",
 		"if len(doubtful) == 0 {", `if len(doubtful) == 0 || planted("repeats-trimmed") {`),
