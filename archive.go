@@ -111,7 +111,7 @@ type Archive struct {
 	// Abandon makes a master forget the archive of its log. Readers then skip the archived messages, and the objects
 	// stay in their bucket. It excludes Bucket.
 	Abandon bool
-	// FreeSegments is only needed for an archive that release 0.6 has begun, and is always in effect for later ones.
+	// FreeSegments is only needed for an archive whose keys do not begin with 07a7c1, and is in effect for all others.
 	// An archived message then keeps its segment no longer than Retention.MaxAge, even if its topic has a longer age.
 	// If the topic has an age, a size or Retention.TrimConsumed, the segment also goes when disk space is short.
 	// Readers still get such a message, but searches by key no longer find it, so an upgrade does not change the rule.

@@ -81,8 +81,8 @@ type Retention struct {
 	//
 	// For this rule, a topic without groups has no unread messages, unless you consume it with [Store.Trim] and the log
 	// still has such a trim. Its messages then count as unread while no producer appends. So do those of any topic
-	// while the groups of a node are unknown, as during its start, and those in segments that a release up to 0.6 has
-	// written. All messages count as unread while the store may have work queues and no scheduler is open. A slave
+	// while the groups of a node are unknown, as during its start, and those in segments from before an upgrade to
+	// this rule. All messages count as unread while the store may have work queues and no scheduler is open. A slave
 	// applies the same rules to its own log.
 	MaxBytes int64
 	// WarnAbove sets the condition [DiskWarning] while a file system of the store is fuller than this percentage. 0:

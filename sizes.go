@@ -132,7 +132,7 @@ func (s *Store) maxIndexEntries() int {
 }
 
 // shrinkQueueFiles gives a recovered store smaller queue files if their expired entries take more space than the log,
-// and more than is free. That happens with very many queues, and with files from a larger disk or an earlier release.
+// and more than is free. That happens with very many queues, and with files of RocketMQ's size on a small disk.
 func (s *Store) shrinkQueueFiles(ctx context.Context) error {
 	plan := s.recovered.Plan
 	isSettled := plan.TrustState && plan.Truncation == recovery.NoTruncation

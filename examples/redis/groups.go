@@ -30,7 +30,7 @@ func (c *client) open(name string) *group.Group {
 func (c *client) subscription(key, given string) subscription {
 	s := subscription{c: c, key: key, given: given, topic: nameOf(key), name: nameOf(given)}
 	s.Group = c.open(s.name)
-	// XINFO needs a readable name, also with capitals. Release 0.5 has hashed those.
+	// XINFO needs a readable name, also with capitals. A store can have such a group under its hash.
 	if name := readable(given); name != "" && name != s.name && !s.exists() {
 		s.Group, s.name = c.open(name), name
 	}

@@ -107,7 +107,7 @@ func (c *client) exists(topic string) bool {
 	return exists
 }
 
-// formerMarker is the group with which release 0.5 has marked keys without entries. The version of its position is the
+// formerMarker is the group with which older stores mark keys without entries. The version of its position is the
 // time of the last ID.
 const formerMarker = "marker"
 

@@ -10,7 +10,7 @@ import (
 )
 
 // Derived describes the queue and index files in the state file, so that Open notices a loss that the remaining files
-// do not show. It is zero if an earlier release has written the state.
+// do not show. It is zero in a state file without these fields.
 type Derived struct {
 	QueueFileSize int64 // bytes
 	// FirstKey and LastKey are the physical offsets of the first and the last record with keys in the index. Without

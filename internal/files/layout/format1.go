@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 )
 
-// Format 1 is that of release 0.1. Its state file has the same two slots, with fewer fields:
+// The state file of format 1 has the same two slots, with fewer fields:
 //
 //	0   8  "warmlog1"
 //	8   8  sequence number
@@ -55,8 +55,8 @@ func decodeFormat1(b []byte) (s State, seq uint64) {
 
 // readFormat1 adds the truncation and the watermark to a state of format 1.
 //
-// These files count only beside such a state. Release 0.2 ignores them and leaves them, so beside a later
-// state they are outdated.
+// These files count only beside such a state. A migration can have left them, so beside a later state they
+// are outdated.
 func (f *StateFile) readFormat1() error {
 	dir := filepath.Dir(f.file.Name())
 	cut, err := readIfExists(filepath.Join(dir, cutFile))

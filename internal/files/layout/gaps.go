@@ -16,8 +16,6 @@ import (
 //   - A snapshot keeps its last copy if that has records in a gap. So a gap stays after the operator has emptied the
 //     quarantine.
 //   - A start-over moves the segments of the last gap to quarantine, also if the next Open has to complete it.
-//
-// Releases up to 0.5 ignore the file.
 
 // Gap is a part of the log that a store lacks although its limits would keep it. The offsets are physical.
 type Gap struct {

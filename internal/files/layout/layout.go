@@ -9,7 +9,7 @@
 //	visible.go      how a writer tells read-only stores up to where they may read
 //	expired.go      how far retention has deleted the log
 //	gaps.go         the parts of the log that a start-over has skipped
-//	adoption.go     whether RocketMQ or release 0.1 has written the store
+//	adoption.go     whether the store comes from RocketMQ, or has had format 1
 //	takeover.go     how far a broker has imported RocketMQ's waiting work
 //	witness.go      a file whose inode shows that a copy was written over the store
 //	presence.go     what counts as a store: a segment, a state file, an abort marker or a checkpoint
@@ -20,8 +20,8 @@
 //
 // # Changing a format
 //
-// Stores of all releases must open, and an earlier release must not misread a later store. So a change that it would
-// misread needs a new version, and the code for the earlier versions stays, as format1.go does for release 0.1. Data of
+// Stores of all releases must open, and the last release must not misread a later store. So a change that it would
+// misread needs a new version, and the code for the earlier versions stays, as format1.go does for format 1. Data of
 // a later version is reported as a [NewerError] (version.go). It must not count as corrupt, because a repair would then
 // destroy it. tests/upgrade opens the stores that the releases have written, which are in the testdata of the module.
 //

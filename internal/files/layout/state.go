@@ -54,8 +54,8 @@ type State struct {
 	Fall       TimeFall
 	// Archived is set if the log may have an archive. The store then has format 3.
 	Archived bool
-	// Inherited is the last value of Durable that a release up to 0.6 has written, or 0. Retention keeps as much of the
-	// log below it as 0.6 would.
+	// Inherited is the last value of Durable in a state without the part "warmold1", or 0. Retention deletes less of the
+	// log below it, because an upgrade must delete nothing: see spared.go in package retention.
 	Inherited int64
 }
 
@@ -83,9 +83,9 @@ type TimeFall struct {
 //	72  8  largest decrease of store times
 //	80  8  physical offset from which on store times increase
 //	88  8  xxhash64 of the bytes before
-//	96  288 the fields of [Derived] in their order; earlier releases write zeros here
+//	96  288 the fields of [Derived] in their order, or zeros
 //	384 8  xxhash64 of all bytes before
-//	392 8  "warmold1"; the releases up to 0.6 write zeros from here on
+//	392 8  "warmold1", or zeros from here on
 //	400 8  inherited
 //	408 8  xxhash64 of the 16 bytes before
 //

@@ -13,7 +13,7 @@ import (
 type Stage uint8
 
 const (
-	// NoTakeover: RocketMQ has never written the store, or an earlier release was its next writer.
+	// NoTakeover: RocketMQ has never written the store, or its next writer has left no mark of that.
 	NoTakeover Stage = iota
 	// Found: no broker has opened the store since RocketMQ. Other writers leave this stage as it is.
 	Found

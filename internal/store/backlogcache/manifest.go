@@ -19,8 +19,8 @@ var errManifest = kinds.New("bad-backlog-cache", "the list of the backlog cache 
 // manifest lists the runs of a closed store. An embedded consumer is repaired by a restart of its process, so the runs
 // would otherwise be lost just before they are needed.
 type manifest struct {
-	// Stamp is the result of stampOf at the end of Close. An earlier release, RocketMQ or a restore can replace records
-	// while the store is closed, and none of them knows the cache.
+	// Stamp is the result of stampOf at the end of Close. RocketMQ or a restore can replace records while the store is
+	// closed, and neither knows the cache.
 	Stamp uint64 `json:"stamp"`
 	Runs  []*run `json:"runs"`
 }

@@ -201,7 +201,7 @@ func (t *Table) Apply(d *dispatch.Dispatcher) {
 	for rest := t.rows; len(rest) > 0; rest = rest[rowSize(rest):] {
 		row := decodeRow(rest)
 		hasDirectory := d.Queues().Get(string(row.topic), row.id) != nil
-		// Earlier releases kept a row for each deleted queue.
+		// A table can still have a row for each deleted queue.
 		isLeftover := row.bounds.Max == 0 && !hasDirectory
 		if isLeftover || d.Tombstones().IsDeleted(row.topic, row.id, t.Dispatched-1) {
 			continue

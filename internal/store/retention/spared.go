@@ -20,8 +20,8 @@ import (
 //     Limits.DeleteAbove a segment is spared only while no producer appends. The same holds once the log has taken half
 //     of the space that Limits.MaxBytes leaves free, because users size their disks by that limit.
 //   - The messages of a topic without groups may never be read. They count only if the user consumes the topic by
-//     trimming it, or a group may be unknown, and only while no producer appends. Release 0.6 counted all of them,
-//     and an upgrade must delete nothing. So they also count in the segments that the store has inherited.
+//     trimming it, or a group may be unknown, and only while no producer appends. They always count in the
+//     segments below layout.State.Inherited. Those were written under that rule, and an upgrade must delete nothing.
 
 const (
 	// maxGrowth suffices for four groups that take and acknowledge the smallest messages one at a time.

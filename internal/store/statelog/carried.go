@@ -31,8 +31,8 @@ var errCarried = kinds.New("bad-carried", "the records that were carried forward
 
 // carried is the value in a file: see [layout.Sealed].
 type carried struct {
-	// Next is the queue offset after the records. They count only if the log continues there, because earlier releases
-	// delete segments without a look at the file.
+	// Next is the queue offset after the records. They count only if the log continues there, because another writer
+	// can have deleted segments without a look at the file.
 	Next    int64    `json:"next"`
 	Records [][]byte `json:"records"`
 }

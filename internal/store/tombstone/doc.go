@@ -8,7 +8,7 @@
 //  2. Applied: the record is confirmed, and dispatch has reached it. Readers see the deletion.
 //  3. Saved: the file warmlog/deleted, the snapshot of the applied records, has the tombstones.
 //
-// Releases up to 0.5 delete without a record. All that their tombstones need is in unrecorded.go.
+// A store can also have tombstones without a record. All that those need is in unrecorded.go.
 //
 // Invariant: a queue has at most one applied tombstone, and its records below that physical offset are deleted.
 //

@@ -27,7 +27,7 @@ var errCorrupt = kinds.New("bad-deleted", "the list of deleted queues cannot be 
 // entry is a tombstone in the file.
 type entry struct {
 	consumequeue.Deletion
-	// Unrecorded is mark.unrecorded; nil: the position. Releases up to 0.5 ignore it, and write none.
+	// Unrecorded is mark.unrecorded; nil: the position.
 	Unrecorded *int64 `json:"unrecorded,omitempty"`
 }
 

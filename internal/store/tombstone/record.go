@@ -73,7 +73,7 @@ func Decode(v *message.View) ([]consumequeue.Deletion, error) {
 	var list []consumequeue.Deletion
 	for at := first; at < len(body); at += idSize {
 		one.QueueID = int32(binary.BigEndian.Uint32(body[at:]))
-		// Earlier releases have deleted the records of settings together with the journal.
+		// In old logs, a deletion of the journal includes the records of settings.
 		isPermanent := work.IsPermanent(one.Topic, one.QueueID) && one.QueueID != work.SettingsQueue
 		if !consumequeue.Valid(body[headSize:first], one.QueueID) || isPermanent {
 			return nil, fmt.Errorf("%w: the queue at byte %d is invalid", errMalformed, at)

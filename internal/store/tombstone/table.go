@@ -13,7 +13,7 @@ import (
 )
 
 // AllQueues is the queue id of a tombstone for all work that waits for a topic. It hides no record of other queues, so
-// earlier releases store and replicate it like any other.
+// it is stored and replicated like any other.
 const AllQueues = math.MaxInt32
 
 // Options configure a table.

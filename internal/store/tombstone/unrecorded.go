@@ -6,11 +6,11 @@ import (
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
 )
 
-// A master of a release up to 0.5 deletes without a record. It puts the tombstone at the end of its log, and sends it
+// A tombstone without a record lies where the log of its master ended at the deletion. A master sends it
 // to its slaves before the log passes that position. Such a tombstone is on disk before it takes effect, and can lie
 // beyond the end of the log. A truncation cannot take it back, and moves it to the new end instead.
 
-// undecided is the position that those releases save first. It stands for the end of the log.
+// undecided is the position that such a deletion saves first. It stands for the end of the log.
 const undecided = math.MaxInt64
 
 func isUndecided(one consumequeue.Deletion) bool { return one.Position == undecided }

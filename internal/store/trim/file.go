@@ -26,7 +26,7 @@ type saved struct {
 	Body []byte `json:"body"`
 	// Partial has the partial points in the same way.
 	Partial []byte `json:"partial,omitempty"`
-	// ByUser has Table.byUser in the same way. The files of the releases up to 0.6 lack it.
+	// ByUser has Table.byUser in the same way. A file can lack it.
 	ByUser []byte `json:"byUser,omitempty"`
 }
 

@@ -27,11 +27,10 @@ func (p Point) Queue() consumequeue.Named { return consumequeue.Named{Topic: p.T
 // spends its reserve on it. Readers of those records ignore the flag.
 const FlagFrees = 1
 
-// Cause tells who has asked for a trim. Its record has it in the field ReconsumeTimes, which earlier releases ignore.
-// A further bit in the flag would hide [FlagFrees] from them.
+// Cause tells who has asked for a trim. Its record has it in the field ReconsumeTimes.
 type Cause int32
 
-// The causes of a trim. All records of the releases up to 0.6 count as ByUser.
+// The causes of a trim. A record whose writer has not set the field counts as ByUser.
 const (
 	ByUser Cause = iota
 	ByLimit
@@ -44,7 +43,7 @@ const (
 //	12  2   length of the topic
 //	14  …   topic
 //
-// With partialVersion, 8 bytes with the queue offset follow each topic. Releases up to 0.5 skip such a record.
+// With partialVersion, 8 bytes with the queue offset follow each topic.
 const (
 	version        = 1
 	partialVersion = 2

@@ -137,7 +137,7 @@ func (q Queue) pointBelowLog(ctx context.Context, off int64) (p trim.Point, ok b
 	}
 	trimmed, err := q.trimmedUpTo(ctx, low)
 	p = trim.Point{Topic: q.Topic(), QueueID: q.ID(), Physical: q.all.log.Min(), Offset: off}
-	if off == low && p.Physical == logMin { // all releases know this form
+	if off == low && p.Physical == logMin { // the shorter form
 		p.Offset = 0
 	}
 	return p, err == nil && off > max(trimmed, table.Trimmed(q.Name())), err

@@ -141,7 +141,7 @@ func (all *Queues) FileSize() int64 { return all.options.Dispatcher.QueueFileSiz
 // IsRemoved reports whether a record was deleted, trimmed or has expired, although the caller could read it.
 func (all *Queues) IsRemoved(ctx context.Context, v *message.View) (bool, error) {
 	o := &all.options
-	// A tombstone beyond the log can be that of a deletion which a release up to 0.5 has under way. That writer saves
+	// A tombstone beyond the log has no record, and its deletion can be under way. The writer saves
 	// its position before it appends to the queue again.
 	if o.ReadOnly && o.Tombstones.IsDeleted(v.Topic(), v.QueueID(), all.log.Max()) {
 		o.Dispatcher.Synchronize(ctx)

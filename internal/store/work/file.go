@@ -15,8 +15,8 @@ import (
 //	0  8  debt in bytes, big endian
 //	8  8  the same number
 //
-// It is overwritten in place and never synced. A missing or corrupt file counts as no debt. So does that of the release
-// 0.3, whose count includes the backlog of groups, and whose second number is the complement of the first.
+// It is overwritten in place and never synced. A missing or corrupt file counts as no debt. So does one whose second
+// number is the complement of the first, because that count includes the backlog of groups.
 const debtFileSize = 16
 
 // readDebt returns the debt in a file.

@@ -10,8 +10,8 @@ import (
 // are the keep point, and the queue offset at which a replay begins.
 const HeaderBytes = 32
 
-// IsJournalRecord reports whether a journal can have written a record in queue 0 of JournalTopic. RocketMQ and the
-// release 0.2 let any program append there.
+// IsJournalRecord reports whether a journal can have written a record in queue 0 of JournalTopic. RocketMQ lets any
+// program append there, and old logs can have such records, too.
 func IsJournalRecord(v *message.View) bool {
 	body := v.Body()
 	if len(body) < HeaderBytes {
