@@ -186,6 +186,24 @@ func (s *Store) PutAsync(
 	return p.err == nil || p.ack.End > 0
 }
 
+// A call that writes and then waits has a poor result if its context has ended before the write: the wait fails at
+// once, and the caller repeats a change that is stored. Middleware that cancels a context when its handler returns
+// makes that the rule, and not a rare race. So such a call either writes nothing, or ignores its context.
+
+// admitContext is called before the write of a call that then waits for it, and returns the context for the rest of
+// the call. If ctx has ended, it refuses a write that a slave would have to confirm. Any other write needs only the
+// local disk, and programs rely on its success, for example to store the last results of a loop that they have stopped.
+func (s *Store) admitContext(ctx context.Context) (context.Context, error) {
+	err := ctx.Err()
+	if err == nil {
+		return ctx, nil
+	}
+	if r := s.replicas.Load(); r.waits() && r.areNeeded != nil && r.areNeeded() {
+		return ctx, err
+	}
+	return context.WithoutCancel(ctx), nil
+}
+
 // pendingPut is a call of PutAsync that waits for its callback.
 type pendingPut struct {
 	ack    acks.Ack
@@ -267,6 +285,26 @@ func (s *Store) putWithKey(ctx context.Context, o putCall, ms []*message.Message
 	}
 }
 
+// checkBatchKey returns an error unless a key can apply to a batch.
+func (s *Store) checkBatchKey(ms []*message.Message) error {
+	if s.options.Deduplication.Window == 0 {
+		return fmt.Errorf("%w: PutOptions.UniqueKey needs Options.Deduplication", ErrInvalid)
+	}
+	if len(ms) == 0 {
+		return fmt.Errorf("%w: PutOptions.UniqueKey needs a message", ErrInvalid)
+	}
+	isKey := func(p message.Property) bool { return p.Name == message.PropUniqueKey }
+	for i, m := range ms {
+		if m == nil {
+			return m.Validate(false)
+		}
+		if m.UniqueKey != "" || slices.ContainsFunc(m.Properties, isKey) {
+			return fmt.Errorf("%w: PutOptions.UniqueKey is set, but message %d has a key of its own", ErrInvalid, i)
+		}
+	}
+	return nil
+}
+
 // tryPut makes one attempt to append a batch. key is nil unless the options have a UniqueKey.
 func (s *Store) tryPut(ctx context.Context, o putCall, key *batchKey, ms []*message.Message) ([]Appended, error) {
 	b := batches.Get().(*appendBatch)
@@ -296,6 +334,26 @@ func (s *Store) tryPut(ctx context.Context, o putCall, key *batchKey, ms []*mess
 		return nil, err
 	}
 	return s.awaitPlaces(ctx, b, o.Durability, len(ms))
+}
+
+// checkExpected returns an error unless an expected end can apply to messages.
+func checkExpected(end int64, ms []*message.Message) error {
+	if end < 0 {
+		return fmt.Errorf("%w: ExpectedEnd is %d, must not be negative", ErrInvalid, end)
+	}
+	if len(ms) == 0 {
+		return fmt.Errorf("%w: ExpectedEnd needs a message", ErrInvalid)
+	}
+	for i, m := range ms {
+		if m == nil {
+			return m.Validate(false)
+		}
+		if isSameQueue(m, ms[0]) && !isQueued(m) {
+			return fmt.Errorf("%w: ExpectedEnd applies to %.300q/%d, but message %d does not enter that queue",
+				ErrInvalid, ms[0].Topic, ms[0].QueueID, i)
+		}
+	}
+	return nil
 }
 
 // putWithCommit is the rest of Put for a batch with a commit. The record of the commit is the last one of the batch.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/warmlog/warmlog/internal/files/commitlog"
@@ -210,26 +209,6 @@ var (
 		"retries, dead letters and ends of transactions are never duplicates", ErrInvalid)
 )
 
-// checkBatchKey returns an error unless a key can apply to a batch.
-func (s *Store) checkBatchKey(ms []*message.Message) error {
-	if s.options.Deduplication.Window == 0 {
-		return fmt.Errorf("%w: PutOptions.UniqueKey needs Options.Deduplication", ErrInvalid)
-	}
-	if len(ms) == 0 {
-		return fmt.Errorf("%w: PutOptions.UniqueKey needs a message", ErrInvalid)
-	}
-	isKey := func(p message.Property) bool { return p.Name == message.PropUniqueKey }
-	for i, m := range ms {
-		if m == nil {
-			return m.Validate(false)
-		}
-		if m.UniqueKey != "" || slices.ContainsFunc(m.Properties, isKey) {
-			return fmt.Errorf("%w: PutOptions.UniqueKey is set, but message %d has a key of its own", ErrInvalid, i)
-		}
-	}
-	return nil
-}
-
 // leaveOut makes all messages of a batch duplicates, because its key is taken. It fails with errOriginalUnread unless
 // the earlier batch is known.
 func (k *batchKey) leaveOut(keys *dedup.Batch, messages int) error {
@@ -327,26 +306,6 @@ func (e *ConflictError) Error() string {
 
 // Unwrap returns [ErrConflict].
 func (e *ConflictError) Unwrap() error { return ErrConflict }
-
-// checkExpected returns an error unless an expected end can apply to messages.
-func checkExpected(end int64, ms []*message.Message) error {
-	if end < 0 {
-		return fmt.Errorf("%w: ExpectedEnd is %d, must not be negative", ErrInvalid, end)
-	}
-	if len(ms) == 0 {
-		return fmt.Errorf("%w: ExpectedEnd needs a message", ErrInvalid)
-	}
-	for i, m := range ms {
-		if m == nil {
-			return m.Validate(false)
-		}
-		if isSameQueue(m, ms[0]) && !isQueued(m) {
-			return fmt.Errorf("%w: ExpectedEnd applies to %.300q/%d, but message %d does not enter that queue",
-				ErrInvalid, ms[0].Topic, ms[0].QueueID, i)
-		}
-	}
-	return nil
-}
 
 func isSameQueue(a, b *message.Message) bool { return a.QueueID == b.QueueID && a.Topic == b.Topic }
 

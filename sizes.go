@@ -9,6 +9,7 @@ import (
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/recovery"
+	"github.com/warmlog/warmlog/internal/store/work"
 )
 
 // A queue file or index file can go only when all its records have left the log. With RocketMQ's sizes, each queue can
@@ -194,4 +195,12 @@ func (s *Store) describeQueuesToReserve() {
 	queues := s.dispatch.DescribeQueues()
 	queues.Journal = JournalTopic
 	s.reserve.SetQueues(queues)
+}
+
+// admitKeys returns an error if the key index would take disk space that is set aside for accepted work.
+func (s *Store) admitKeys(bytes int64) error {
+	if s.work == nil { // during recovery
+		return work.AdmitKeysOfRecovery(s.paths, bytes)
+	}
+	return s.work.AdmitKeys(bytes)
 }

@@ -35,6 +35,7 @@ import (
 	"github.com/warmlog/warmlog/internal/store/retention"
 	"github.com/warmlog/warmlog/internal/store/segments"
 	"github.com/warmlog/warmlog/internal/store/statelog"
+	"github.com/warmlog/warmlog/internal/store/supply"
 	"github.com/warmlog/warmlog/internal/store/tombstone"
 	"github.com/warmlog/warmlog/internal/store/trim"
 	"github.com/warmlog/warmlog/internal/store/view"
@@ -43,8 +44,9 @@ import (
 )
 
 // A Store appends, pulls, reads and searches itself, in files that are named after these subjects. An append leads from
-// append.go to write.go, which asks admission.go, deduplication.go and commit.go. The other state of a store belongs to
-// packages in internal/store. These are the main ones, and none of them imports one that comes later in the list:
+// append.go to write.go. Both ask deduplication.go and commit.go, and pass the batch of batch.go. The other state of
+// a store belongs to packages in internal/store. These are the main ones, and none of them imports one that comes
+// later in the list:
 //
 //	health      the conditions, the failure of the store, and the measurement of disks
 //	segments    file operations on the log outside of appends
@@ -415,3 +417,40 @@ func (s *Store) whileAlone(f func() error) error {
 	defer s.leaveAlone()
 	return f()
 }
+
+// inner is a store with the methods that only this module calls, through [parts.Of]. Package parts describes them.
+// Each stands in the file of its subject.
+type inner struct{ *Store }
+
+func (s *Store) inner() inner { return inner{s} }
+
+// access implements parts.Store.
+type access = parts.Access
+
+// offerParts makes the parts of an opened store available to [parts.Of].
+func (s *Store) offerParts() {
+	fetcher := history.NewFetcher(s.view)
+	s.fetched.SetSource(fetcher)
+	s.access = parts.NewAccess(parts.Parts{
+		Appends: s.inner(), Reads: s.inner(), Follower: s.inner(),
+		Paths: s.paths, Queues: s.view, States: s.states, Log: s.log, Appender: s.appender, Reader: s.reader,
+		Disk: s.cache.Disk(), Files: s.cache, Health: s.health, Repair: s.openRepairer(),
+		Retention: s.retention, Work: s.work, Reserve: s.reserve, Threshold: s.threshold,
+		Fetched: s.fetched, History: &s.history, Fetcher: fetcher, Archive: s.archiver, BacklogCache: s.backlog,
+		Supplier: &supply.Supplier{
+			Store: supplyHost{s}, Queues: s.view, Records: &s.single, Reader: s.reader, Limits: s.options.Limits,
+		},
+		Flushed: s.options.Durability == Flushed, IsNode: s.groups != nil,
+		FormerEnd: s.recovered.FormerEnd, SyncHadFailed: s.recovered.State.SyncFailed,
+		KnowsDispatched: !s.readOnly || s.recovered.Plan.TrustState,
+	})
+}
+
+// Term implements [parts.Appends].
+func (s inner) Term() int64 { return s.term() }
+
+// AdmitContext implements [parts.Appends].
+func (s inner) AdmitContext(ctx context.Context) (context.Context, error) { return s.admitContext(ctx) }
+
+// InCallback implements [parts.Appends].
+func (s inner) InCallback() bool { return s.acks.InCallback() }

@@ -5,80 +5,20 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 
+	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/generation"
+	"github.com/warmlog/warmlog/internal/files/headers"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/reserve"
-	"github.com/warmlog/warmlog/internal/store/acks"
-	"github.com/warmlog/warmlog/internal/store/dedup"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/trim"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
-
-// appendBatch holds the messages of one append.
-type appendBatch struct {
-	buf     []byte // encoded records
-	ends    []int  // end of each record in buf
-	records []commitlog.Record
-	queues  []*consumequeue.Queue
-	// replicas have admitted the messages. nil: appends wait for no other store.
-	replicas *replicas
-	expected *generation.Expectation // nil: none
-	key      *batchKey               // nil: none
-	keys     dedup.Batch             // empty without deduplication
-	end      int64                   // physical offset that the append waits for, once it is written
-	buffered bool                    // acks writes the records, unless replicas wait for them
-	async    *acks.Ack               // of PutAsync, which waits for the batch; nil: the caller waits
-	admission
-}
-
-var batches = sync.Pool{New: func() any { return new(appendBatch) }}
-
-// maxPooled is the largest buffer that is reused, in bytes.
-const maxPooled = 1 << 20
-
-func (b *appendBatch) giveBack() {
-	if cap(b.buf) > maxPooled || cap(b.records) > maxPooled/64 {
-		return
-	}
-	b.admission, b.expected, b.key = admission{}, nil, nil
-	b.buffered, b.async = false, nil
-	b.dropRecords()
-	batches.Put(b)
-}
-
-// dropRecords removes what an attempt to write has added.
-func (b *appendBatch) dropRecords() {
-	b.keys.Reset()
-	clear(b.records)
-	clear(b.queues)
-	b.buf, b.ends, b.records, b.queues, b.replicas = b.buf[:0], b.ends[:0], b.records[:0], b.queues[:0], nil
-}
-
-func (b *appendBatch) result(i int) (at Appended) {
-	b.place(i, &at)
-	return at
-}
-
-// place is result without a copy, which would have to wait until the processor has stored each field.
-func (b *appendBatch) place(i int, at *Appended) {
-	if p, isDuplicate := b.keys.Original(i); isDuplicate {
-		*at = Appended{
-			QueueOffset: p.QueueOffset, PhysicalOffset: p.Physical, Size: p.Size, StoreTimestamp: p.Time,
-			QueueID: p.Queue, Duplicate: true,
-		}
-		return
-	}
-	p := &b.records[i]
-	v := message.ViewOf(p.Data)
-	at.QueueOffset, at.PhysicalOffset, at.StoreTimestamp = p.QueueOffset, p.Offset, p.StoreTime
-	at.Size, at.QueueID = v.Size(), v.QueueID()
-}
 
 // submit writes messages to the log, and calls then if that is not nil. Close waits for both.
 func (s *Store) submit(ctx context.Context, b *appendBatch, d Durability, then func(), ms ...*message.Message) error {
@@ -185,6 +125,67 @@ func (s *Store) tryWrite(ctx context.Context, b *appendBatch, ms []*message.Mess
 	return s.conclude(b, ms[0])
 }
 
+// admit returns an error if the store takes no append now. It sets the replicas of the batch.
+// With mayBeDuplicate it does not refuse for the use of the disk yet, because a duplicate needs no space.
+func (s *Store) admit(ctx context.Context, b *appendBatch, mayBeDuplicate bool) error {
+	b.refusal = nil
+	// The wait comes first, because its end can outdate the other checks. Writes that may exceed a limit of the disk
+	// finish work or free space, so they do not wait here either.
+	if !b.rule().IgnoresRefuseAbove && s.Role() == getmessage.Master {
+		if err := s.health.Backlog().AwaitRoom(ctx); err != nil {
+			return err
+		}
+	}
+	if s.stopping.Load() && b.class.Origin != work.Saving {
+		return ErrClosed
+	}
+	b.replicas = s.replicas.Load()
+	if b.replicas != nil {
+		err := b.replicas.admit()
+		if err != nil && errors.Is(err, parts.ErrFullSlave) {
+			s.work.NoteFullSlave()
+		}
+		if err != nil && (!b.class.ReplicasOptional || !errors.Is(err, parts.ErrTooFew)) {
+			return err
+		}
+	}
+	if s.Role() != getmessage.Master {
+		return parts.Of(s).RefuseAsSlave(fmt.Errorf("%w: the store is a slave", ErrRole))
+	}
+	if b.commit != nil && b.term != s.term() {
+		return fmt.Errorf("%w: the role has changed", ErrRole)
+	}
+	if err := s.health.Failure(); err != nil {
+		return err
+	}
+	if err := s.health.CheckWritable(); err != nil && !b.rule().IgnoresRefuseAbove {
+		if !mayBeDuplicate || !errors.Is(err, ErrNoSpace) {
+			return err
+		}
+		b.refusal = err
+		return nil
+	}
+	b.refusal = b.ended
+	return s.busy()
+}
+
+// busy returns ErrBusy if too many bytes are unsynced. From a quarter of that on, it requests a sync.
+func (s *Store) busy() error {
+	limit := s.options.MaxUnsynced
+	if limit == 0 {
+		return nil
+	}
+	a := s.appender
+	unsynced := a.End() - a.Durable()
+	if unsynced > limit/4 {
+		s.checkpoints.RequestSync()
+	}
+	if unsynced > limit {
+		return fmt.Errorf("%w: %d, limit %d", ErrBusy, unsynced, limit)
+	}
+	return nil
+}
+
 // encodeRecords fills the buffer of a batch, and makes the checks that need the encoded records.
 func (s *Store) encodeRecords(ctx context.Context, b *appendBatch, ms []*message.Message, now int64) error {
 	bytes, err := s.admitMessages(b, ms)
@@ -205,134 +206,88 @@ func (s *Store) encodeRecords(ctx context.Context, b *appendBatch, ms []*message
 	return s.admitHeld(b, ms)
 }
 
-// placeRecords tells the appender where each encoded record goes: into which queue, and into which disk space. The end
-// of a queue is stable only under the appender's lock, so a check or a change of that end travels with the record.
-func (s *Store) placeRecords(ctx context.Context, b *appendBatch, ms []*message.Message) error {
-	access, err := s.admitBytes(ctx, b, ms)
-	if err != nil && !b.keys.HasKeys() { // without keys there are no duplicates
-		return err
+// admitMessages returns an error if a message is invalid or forbidden, or if a segment cannot hold all of them. It
+// comes before the first byte is copied, because a small input can name one large body many times. bytes is the size
+// that the records have at least.
+func (s *Store) admitMessages(b *appendBatch, ms []*message.Message) (bytes int, _ error) {
+	segment := s.log.SegmentSize()
+	for i, m := range ms {
+		if b.rule().IgnoresMaxBody && m != nil {
+			m = work.Fit(m, s.options.RecordCRC)
+		}
+		if err := m.Validate(s.options.RecordCRC); err != nil {
+			return 0, err
+		}
+		if err := s.admitMessage(b, m); err != nil {
+			return 0, err
+		}
+		size := minRecordSize(m)
+		switch bytes += size; {
+		case int64(size)+framing.BlankSize > segment:
+			return 0, fmt.Errorf("%w: record has %d bytes, segments have %d", ErrInvalid, size, segment)
+		case int64(bytes)+framing.BlankSize > segment:
+			const format = "%w: %d bytes in %d records, segments of %d"
+			return 0, appendError(ms[0], fmt.Errorf(format, commitlog.ErrTooLarge, bytes, i+1, segment))
+		}
 	}
-	b.refusal = err
-	from := 0
-	// The buffer does not move any more. dropRecords has left the records zero.
-	b.records = slices.Grow(b.records, len(b.queues))[:len(b.queues)]
-	for i, q := range b.queues {
-		p := &b.records[i]
-		p.Data, p.Continues = b.buf[from:b.ends[i]], true
-		if q != nil {
-			p.Queue = q.Next()
-		}
-		if i == 0 && b.expected != nil {
-			p.Expected = b.expected
-		}
-		if access != reserve.None { // in each record, because the first one may be left out as a duplicate
-			p.Access = access
-		}
-		// A deletion restarts its queues at offset 0. No other append may come between the record and that restart.
-		if b.submitted && ms[i].QueueID == work.DeletionQueue && ms[i].Topic == JournalTopic {
-			p.Effect = s.effectOfDeletion(b.deleted)
-		}
-		from = b.ends[i]
-	}
-	return nil
+	return bytes, nil
 }
 
-// writeRecords appends those records of a batch that are no duplicates.
-func (s *Store) writeRecords(ctx context.Context, b *appendBatch, ms []*message.Message, now int64) error {
-	put := (*commitlog.Appender).Append
-	if b.buffered && !b.replicas.waits() { // else replicas could get the records only after the write of their batch
-		put = (*commitlog.Appender).Buffer
-	}
-	if b.refusal != nil { // a batch of duplicates still succeeds, because it needs no space
-		put = refusing(b.refusal)
-	}
-	err := s.putRecords(ctx, b, ms, put, now)
-	// Full segments stay open until they are synced. At the limit of open files, sync them and try again.
-	if err != nil && mapfile.AtLimit(err) && s.appender.Commit(ctx, s.appender.End()) == nil {
-		err = s.putRecords(ctx, b, ms, put, now)
-	}
-	return err
-}
+// recordSlack is more than a record usually has beyond its minRecordSize, such as the names of its properties.
+const recordSlack = 128
 
-// conclude completes a successful write, and sets the end of the batch. A duplicate waits for its original, which may
-// still lack its sync or its replicas.
-func (s *Store) conclude(b *appendBatch, first *message.Message) error {
-	if b.keys.Duplicates == 0 { // duplicates prove nothing about space
-		s.health.RecordAppend(int64(len(b.buf)), nil)
-	} else if !b.buffered { // an asynchronous append may have buffered the originals
-		if err := s.appender.Publish(); err != nil {
-			return appendError(first, err)
+// minRecordSize returns a size in bytes that the record of a message has at least.
+func minRecordSize(m *message.Message) int {
+	size := framing.MinSize + len(m.Body) + len(m.Topic) + len(m.Keys) + len(m.Tags) + len(m.UniqueKey)
+	if len(m.Headers) > 0 {
+		size += headers.Size(m.Headers)
+	}
+	for _, p := range m.Properties {
+		if p.Name != headers.Property { // Headers may replace it
+			size += len(p.Name) + len(p.Value) + 1
 		}
 	}
-	b.end = 0
-	for i, q := range b.queues {
-		if original, isDuplicate := b.keys.Original(i); isDuplicate {
-			b.end = max(b.end, s.endOfOriginal(original))
-			continue
-		}
-		b.end = max(b.end, b.records[i].End())
-		if q != nil {
-			q.SetExists()
-		}
-	}
-	return nil
+	return size
 }
 
-// concludeFailure returns the error of a failed write, and reports it to the health monitor if it may affect others.
-func (s *Store) concludeFailure(b *appendBatch, first *message.Message, err error) error {
-	if errors.Is(err, ErrConflict) {
-		return b.conflict(first)
+// admitMessage returns an error if the store forbids a valid message.
+func (s *Store) admitMessage(b *appendBatch, m *message.Message) error {
+	// A record in the queue of attachments has no effect unless the journal names it.
+	if m.Topic == JournalTopic && m.QueueID != work.BodyQueue && !b.submitted && m != b.commit {
+		return fmt.Errorf("%w: topic %s is reserved", ErrInvalid, JournalTopic)
 	}
-	if b.refusal != nil || errors.Is(err, errOriginalUnread) { // the batch has not reached the appender
-		return err
+	if m.UniqueKey != "" && s.window == nil {
+		return fmt.Errorf("%w: UniqueKey needs Options.Deduplication", ErrInvalid)
 	}
-	if !errors.Is(err, reserve.ErrNoInodes) { // without inodes, other queues still have space
-		s.health.RecordAppend(int64(len(b.buf)), err)
-	}
-	return appendError(first, err)
-}
-
-// appendError describes an error of the appender for a batch that begins with a message.
-func appendError(first *message.Message, err error) error {
-	if errors.Is(err, commitlog.ErrTooLarge) {
-		err = fmt.Errorf("%w: %w", ErrInvalid, err)
-	}
-	return fmt.Errorf("append to %s/%d: %w", first.Topic, first.QueueID, mapfile.Explained(err))
-}
-
-// putFunc is Append or Buffer of the appender.
-type putFunc func(*commitlog.Appender, []commitlog.Record, int64) error
-
-// refusing returns a putFunc that fails.
-func refusing(err error) putFunc {
-	return func(*commitlog.Appender, []commitlog.Record, int64) error { return err }
-}
-
-// putRecords passes the records of a batch to the appender. Their queues may have been deleted, and removed from the
-// table, since they were looked up.
-func (s *Store) putRecords(
-	ctx context.Context, b *appendBatch, ms []*message.Message, put putFunc, now int64,
-) (err error) {
-	for {
-		if b.keys.HasKeys() {
-			err = s.putUnique(b, ms, put, now)
-		} else {
-			err = put(s.appender, b.records, now)
-		}
-		if err == nil || !errors.Is(err, generation.ErrRemoved) {
+	mayNameQueue := m.QueueID > 0 || len(m.Properties) > 0 // every topic has queue 0
+	if isAccepted := b.rule().IgnoresMaxBody; mayNameQueue && s.catalog != nil && !isAccepted {
+		if err := s.admitQueue(m); err != nil {
 			return err
 		}
-		for i, q := range b.queues {
-			if q == nil {
-				continue
-			}
-			b.queues[i], err = s.writable(ctx, q.Topic(), q.ID())
-			if err != nil {
-				return err
-			}
-			b.records[i].Queue = b.queues[i].Next()
-		}
 	}
+	n := len(m.Body)
+	if n <= s.options.MaxBody {
+		return nil
+	}
+	isOwnRecord := m.Topic == JournalTopic && b.rule().IgnoresRefuseAbove
+	if isOwnRecord || b.rule().IgnoresMaxBody {
+		return nil
+	}
+	return fmt.Errorf("%w: body has %d bytes, limit %d: see Options.MaxBody", ErrInvalid, n, s.options.MaxBody)
+}
+
+// admitQueue returns an error if a producer's message is for a queue that its topic must not have. A message that will
+// wait is checked now, because its delivery cannot be refused. Retries and dead letters of a broker's groups have the
+// queues that their consumers choose.
+func (s *Store) admitQueue(m *message.Message) error {
+	to := consumequeue.Named{Topic: m.Topic, ID: m.QueueID}
+	if len(m.Properties) > 0 && trim.IsSystemTopic(m.Topic) {
+		to = work.DestinationOf(m)
+	}
+	if to.ID <= 0 || work.IsRetryOrDeadLetter(to.Topic) {
+		return nil
+	}
+	return s.catalog.CheckQueue(to.Topic, to.ID)
 }
 
 // encode adds the record of an admitted message to a batch.
@@ -365,12 +320,6 @@ func (s *Store) encode(ctx context.Context, b *appendBatch, m *message.Message, 
 	b.ends = append(b.ends, len(b.buf))
 	b.queues = append(b.queues, q)
 	return nil
-}
-
-// isQueued reports whether a message gets an entry in its queue.
-func isQueued(m *message.Message) bool {
-	t := m.SysFlag & message.SysFlagTransactionMask
-	return t == 0 || t == message.SysFlagCommit
 }
 
 // queueOf returns the writable queue of the next message of a batch. Most often that is the queue of the last one.
@@ -422,4 +371,167 @@ func (s *Store) appendOffset(ctx context.Context, q *consumequeue.Queue) (int64,
 		})
 	}
 	return end, err
+}
+
+// heldReserve is the part of a segment that a delayed message or half message leaves for the records that accompany
+// its delivery, in bytes.
+const heldReserve = 1024
+
+// admitHeld returns an error if a new, encoded message waits for a delivery that would not fit into a segment.
+func (s *Store) admitHeld(b *appendBatch, ms []*message.Message) error {
+	limit := int(s.log.SegmentSize()) - heldReserve
+	if len(b.buf) <= limit || b.class.Origin != work.New {
+		return nil
+	}
+	from := 0
+	for i, end := range b.ends {
+		if end-from > limit && s.work.IsHeld(ms[i].Topic) {
+			return fmt.Errorf("%w: a waiting record has %d bytes, segments allow %d", ErrInvalid, end-from, limit)
+		}
+		from = end
+	}
+	return nil
+}
+
+// placeRecords tells the appender where each encoded record goes: into which queue, and into which disk space. The end
+// of a queue is stable only under the appender's lock, so a check or a change of that end travels with the record.
+func (s *Store) placeRecords(ctx context.Context, b *appendBatch, ms []*message.Message) error {
+	access, err := s.admitBytes(ctx, b, ms)
+	if err != nil && !b.keys.HasKeys() { // without keys there are no duplicates
+		return err
+	}
+	b.refusal = err
+	from := 0
+	// The buffer does not move any more. dropRecords has left the records zero.
+	b.records = slices.Grow(b.records, len(b.queues))[:len(b.queues)]
+	for i, q := range b.queues {
+		p := &b.records[i]
+		p.Data, p.Continues = b.buf[from:b.ends[i]], true
+		if q != nil {
+			p.Queue = q.Next()
+		}
+		if i == 0 && b.expected != nil {
+			p.Expected = b.expected
+		}
+		if access != reserve.None { // in each record, because the first one may be left out as a duplicate
+			p.Access = access
+		}
+		// A deletion restarts its queues at offset 0. No other append may come between the record and that restart.
+		if b.submitted && ms[i].QueueID == work.DeletionQueue && ms[i].Topic == JournalTopic {
+			p.Effect = s.effectOfDeletion(b.deleted)
+		}
+		from = b.ends[i]
+	}
+	return nil
+}
+
+// admitBytes returns how much of the reserve the encoded messages may take, or an error if they need disk space that
+// is set aside.
+func (s *Store) admitBytes(ctx context.Context, b *appendBatch, ms []*message.Message) (reserve.Access, error) {
+	if b.refusal != nil {
+		return reserve.None, b.refusal
+	}
+	access, err := s.work.Admit(ctx, &work.Append{
+		Origin: b.class.Origin, Messages: ms, Bytes: int64(len(b.buf)),
+		HasInput: b.class.Input != nil, Drains: b.drains,
+	})
+	if err != nil {
+		return access, fmt.Errorf("append to %s/%d: %w", ms[0].Topic, ms[0].QueueID, err)
+	}
+	return access, nil
+}
+
+// writeRecords appends those records of a batch that are no duplicates.
+func (s *Store) writeRecords(ctx context.Context, b *appendBatch, ms []*message.Message, now int64) error {
+	put := (*commitlog.Appender).Append
+	if b.buffered && !b.replicas.waits() { // else replicas could get the records only after the write of their batch
+		put = (*commitlog.Appender).Buffer
+	}
+	if b.refusal != nil { // a batch of duplicates still succeeds, because it needs no space
+		put = refusing(b.refusal)
+	}
+	err := s.putRecords(ctx, b, ms, put, now)
+	// Full segments stay open until they are synced. At the limit of open files, sync them and try again.
+	if err != nil && mapfile.AtLimit(err) && s.appender.Commit(ctx, s.appender.End()) == nil {
+		err = s.putRecords(ctx, b, ms, put, now)
+	}
+	return err
+}
+
+// refusing returns a putFunc that fails.
+func refusing(err error) putFunc {
+	return func(*commitlog.Appender, []commitlog.Record, int64) error { return err }
+}
+
+// putRecords passes the records of a batch to the appender. Their queues may have been deleted, and removed from the
+// table, since they were looked up.
+func (s *Store) putRecords(
+	ctx context.Context, b *appendBatch, ms []*message.Message, put putFunc, now int64,
+) (err error) {
+	for {
+		if b.keys.HasKeys() {
+			err = s.putUnique(b, ms, put, now)
+		} else {
+			err = put(s.appender, b.records, now)
+		}
+		if err == nil || !errors.Is(err, generation.ErrRemoved) {
+			return err
+		}
+		for i, q := range b.queues {
+			if q == nil {
+				continue
+			}
+			b.queues[i], err = s.writable(ctx, q.Topic(), q.ID())
+			if err != nil {
+				return err
+			}
+			b.records[i].Queue = b.queues[i].Next()
+		}
+	}
+}
+
+// conclude completes a successful write, and sets the end of the batch. A duplicate waits for its original, which may
+// still lack its sync or its replicas.
+func (s *Store) conclude(b *appendBatch, first *message.Message) error {
+	if b.keys.Duplicates == 0 { // duplicates prove nothing about space
+		s.health.RecordAppend(int64(len(b.buf)), nil)
+	} else if !b.buffered { // an asynchronous append may have buffered the originals
+		if err := s.appender.Publish(); err != nil {
+			return appendError(first, err)
+		}
+	}
+	b.end = 0
+	for i, q := range b.queues {
+		if original, isDuplicate := b.keys.Original(i); isDuplicate {
+			b.end = max(b.end, s.endOfOriginal(original))
+			continue
+		}
+		b.end = max(b.end, b.records[i].End())
+		if q != nil {
+			q.SetExists()
+		}
+	}
+	return nil
+}
+
+// concludeFailure returns the error of a failed write, and reports it to the health monitor if it may affect others.
+func (s *Store) concludeFailure(b *appendBatch, first *message.Message, err error) error {
+	if errors.Is(err, ErrConflict) {
+		return b.conflict(first)
+	}
+	if b.refusal != nil || errors.Is(err, errOriginalUnread) { // the batch has not reached the appender
+		return err
+	}
+	if !errors.Is(err, reserve.ErrNoInodes) { // without inodes, other queues still have space
+		s.health.RecordAppend(int64(len(b.buf)), err)
+	}
+	return appendError(first, err)
+}
+
+// appendError describes an error of the appender for a batch that begins with a message.
+func appendError(first *message.Message, err error) error {
+	if errors.Is(err, commitlog.ErrTooLarge) {
+		err = fmt.Errorf("%w: %w", ErrInvalid, err)
+	}
+	return fmt.Errorf("append to %s/%d: %w", first.Topic, first.QueueID, mapfile.Explained(err))
 }
