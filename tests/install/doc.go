@@ -2,7 +2,7 @@
 // module zip lacks or refuses, and replace directives, which go install refuses.
 //
 // The test publishes the files of the working tree, committed or not, under a version of its own: as a tag of a local
-// git repository, and as a module zip behind a file:// proxy. From each it builds all packages and runs
+// git repository, and as a module zip behind a file:// proxy. From each it compiles all packages and runs
 // testdata/program.go in a new module, installs the tool, and checks --version and the demo.
 //
 //	WARMLOG_TESTS=long go test ./tests/install

@@ -145,7 +145,7 @@ func TestLibraryAndToolWorkOutsideTheCheckout(t *testing.T) {
 	})
 }
 
-// useLibrary runs a program twice in a new module, and builds the packages that it does not import.
+// useLibrary runs a program twice in a new module, and compiles the packages that it does not import.
 func useLibrary(s *shell) {
 	dir := s.t.TempDir()
 	storetest.Must(s.t, os.CopyFS(dir, os.DirFS("testdata")))
@@ -158,7 +158,7 @@ func useLibrary(s *shell) {
 		s.t.Errorf("the program has printed %q", out)
 	}
 	s.run(dir, "go", "get", modulePath+"/...@"+version)
-	s.run(dir, "go", "build", modulePath+"/...")
+	s.run(dir, "go", "list", "-export", modulePath+"/...") // unlike go build, it does not link each command
 }
 
 // useTool installs the tool, and checks its version and the result of the demo.

@@ -123,8 +123,8 @@ func leaveBranches(t *testing.T, r release, f fixture) {
 		waitfor.True(t, "the upload", func() bool {
 			heads, _ := filepath.Glob(filepath.Join(bucket, "heads", "*")) // the pattern is valid
 			return slices.ContainsFunc(heads, func(head string) bool {
-				key := "heads/" + filepath.Base(head)
-				out, _ := lastRelease.try(t, "cat", bucket, "--head", key, "--topic", "Last", "--text") // it may be gone
+				key := "heads/" + filepath.Base(head) // a later upload may have replaced it
+				out, _ := lastRelease.try(t, "cat", bucket, "--head", key, "--topic", "Last", "--text")
 				return bytes.Contains(out, fmt.Append(nil, "after ", to))
 			})
 		})

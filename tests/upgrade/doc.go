@@ -39,16 +39,15 @@
 //
 // # After a release
 //
-//  1. If the release has added a record or a file, let a function in record_linux_test.go leave it, and let a test check
+//  1. If the release has added a record or a file, let a recorder in record_linux_test.go leave it, and a test check
 //     it. Then set lastRelease in tool_test.go to the first seven digits of its commit.
 //  2. Add its stores to testdata with the command below, which needs etcd and replaces no store. Add them to
 //     testdata/README.md.
-//  3. Let watermill/go.mod require the release, because its replace directive has no effect for the users of that
-//     module. "go test ./tests/repo -run FetchedModules" prints the version.
+//  3. Add its commit to CHANGELOG.md. Let watermill/go.mod require it, because the replace directive has no effect for
+//     the users of that module. "go test ./tests/repo -run FetchedModules" prints the version.
 //  4. Look for changed meanings, which no compiler shows. Compare the documentation of the public packages with that of
 //     the former release. Try each changed sentence about a default, a limit or a callback with both releases, and
 //     compare their benchmarks in alternating runs. Repair what a program would notice.
-//  5. Add the commit to CHANGELOG.md.
 //
 // This command records the stores:
 //

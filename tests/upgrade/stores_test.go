@@ -73,7 +73,7 @@ func TestCatEqualsThatOfRelease(t *testing.T) {
 // An upgrade can be taken back.
 func TestLastReleaseReadsWhatThisOneWrites(t *testing.T) {
 	t.Parallel()
-	eachStore(t, "*-killed", func(t *testing.T, f fixture) {
+	eachStore(t, string(lastRelease)+"-*-killed", func(t *testing.T, f fixture) {
 		s := open(t, f.dir(), warmlog.Options{})
 		storetest.Append(t, s, "new", 0, 0, 10)
 		storetest.Must(t, s.Close())

@@ -15,6 +15,7 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/nodeproc"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/internal/testing/testproc"
 )
 
@@ -46,6 +47,7 @@ func TestMain(m *testing.M) {
 		os.Exit(1)
 	}
 	defer func() { _ = os.RemoveAll(toolsDir) }()
+	tempdir.InMemory() // after toolsDir, because a tmpfs may not run programs
 	m.Run()
 }
 
