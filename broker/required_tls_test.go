@@ -28,20 +28,22 @@ func TestBrokersUseTLSWhereItIsRequired(t *testing.T) {
 	o.Remoting.RequireTLS = true
 	master := open(t, secured(t, o))
 	waitfor.Call(t, "a ready master", master.Node().Ready)
+	wantCode(t, login(t, master, "root", "secret").send("Orders", 0, "plain"), remoting.NoPermission)
+	secure := loginWithTLS(t, master, "root")
+	countsOnlyTheClient := func() bool { return strings.Contains(secure.runtimeInfo(), `"connectionsWithoutTLS":"1"`) }
+	waitfor.True(t, "the count of the client", countsOnlyTheClient)
+
 	o.ID, o.Remoting.RequireTLS = 1, false
 	slave := open(t, secured(t, o))
 	follows(t, slave, master)
-
-	wantCode(t, login(t, master, "root", "secret").send("Orders", 0, "plain"), remoting.NoPermission)
-	secure, atSlave := loginWithTLS(t, master, "root"), login(t, slave, "root", "secret")
+	atSlave := login(t, slave, "root", "secret")
 	wantCode(t, secure.send("Orders", 0, "encrypted"), remoting.Success)
 	atSlave.awaitCode("a deletion that the slave passes on", remoting.Success, func() *remoting.Command {
 		return atSlave.ask(remoting.DeleteTopicInBroker, "", "topic", "Orders")
 	})
 	wantCode(t, secure.ask(remoting.GetTopicConfig, "", "topic", "Orders"), remoting.TopicNotExist)
-	waitfor.True(t, "the count of the client and of the slave's first attempt", func() bool {
-		return strings.Contains(secure.runtimeInfo(), `"connectionsWithoutTLS":"2"`)
-	})
+	// The slave dials for several purposes. Each dial that begins before one has learned of TLS makes a plain attempt.
+	waitfor.True(t, "the count of the slave's first attempts", func() bool { return !countsOnlyTheClient() })
 }
 
 func TestFormerMasterForwardsWithRequiredTLS(t *testing.T) {
