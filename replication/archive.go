@@ -15,12 +15,12 @@ import (
 
 var errArchiveProtocol = errors.New("the log has an archive, which needs warmlog's replication protocol at both nodes")
 
-func (n *Node) hasArchive() bool { return n.parts.Archive.Head().Exists() }
+func (n *Node) hasArchive() bool { return n.log.Archive.Head().Exists() }
 
 // joinArchive gives this store the branch of the node whose log it shares. So a restored backup that returns to its
 // group is no copy any more, whereas the empty slave of a copy becomes one.
 func (n *Node) joinArchive(w *welcome) error {
-	switch a := n.parts.Archive; {
+	switch a := n.log.Archive; {
 	case w.Archive.Exists():
 		return a.Join(w.Origin)
 	case w.WritesArchive && !a.IsEstablished(): // it copies nothing, because it has at least the log of the other node

@@ -25,7 +25,7 @@ func (n *Node) expiredUpTo(w *welcome) (int64, error) {
 	if !other.CannotCompare(&own) {
 		return w.Shared, nil
 	}
-	paths := n.parts.Paths
+	paths := n.log.Paths
 	origin, isBackup := n.origin()
 	// Below their first epochs all logs seem to share their history. That proves nothing, and refutes nothing.
 	switch shared := w.Epochs.Shared(origin, own.End); {
@@ -56,7 +56,7 @@ func (n *Node) epochsSharedWith(other *core.History) epochs {
 
 // origin returns the epochs that the source of a restored backup had, or nil if they are unknown.
 func (n *Node) origin() (es epochs, isBackup bool) {
-	recorded, isBackup := snapshot.Origin(n.parts.Paths, n.log.Ends().Written)
+	recorded, isBackup := snapshot.Origin(n.log.Paths, n.log.Ends().Written)
 	if json.Unmarshal(recorded, &es) != nil {
 		return nil, isBackup
 	}

@@ -67,7 +67,7 @@ func (n *Node) copyFrom(ctx context.Context, l *link, why purpose, what want) (c
 	c.donor = newDonor(n, l)
 	c.appended = make(chan struct{}, 1)
 	c.appended <- struct{}{} // an earlier connection can have left unsynced records
-	c.syncsLater = why == toFollow && n.parts.Flushed
+	c.syncsLater = why == toFollow && n.log.Flushed
 	defer cancel(nil)
 	l.work.Go(func() { l.sendHeartbeats(inner, c.heartbeat) })
 	err = c.run(inner)
@@ -297,7 +297,7 @@ func (c *copier) append(ctx context.Context, off int64, b []byte) error {
 // write appends whole records and blanks.
 func (c *copier) write(ctx context.Context, off int64, b []byte) error {
 	if c.syncsLater {
-		return c.n.parts.WriteRaw(off, b)
+		return c.n.log.WriteRaw(off, b)
 	}
 	return c.n.log.AppendRaw(ctx, off, b)
 }

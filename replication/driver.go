@@ -56,7 +56,7 @@ func (d *driver) init(n *Node) {
 	}
 	config := core.Config{
 		Name: o.Name, Address: n.advertised(), Run: randomID(),
-		Machine: machineOf(n.state.paths), Flushed: n.parts.Flushed,
+		Machine: machineOf(n.state.paths), Flushed: n.log.Flushed,
 		Elected: o.Lease != nil, Init: o.Init, Master: o.Master == nil, Force: o.AcceptLoss,
 		RocketMQ: o.Protocol == RocketMQ, Acks: o.Acks, DeadAfter: o.DeadAfter, MaxSlaves: o.MaxLinks,
 	}
@@ -194,7 +194,7 @@ func (d *driver) observe() {
 	slices.SortFunc(slaves, func(a, b core.Slave) int { return strings.Compare(a.Name, b.Name) })
 	d.seen = core.Observed{
 		Min: ends.Min, End: ends.Written, Whole: ends.Whole, Visible: ends.Visible,
-		Full: n.o.Lease != nil && n.parts.Health.Refusal() != nil, Failed: ends.Failed,
+		Full: n.o.Lease != nil && n.log.Health.Refusal() != nil, Failed: ends.Failed,
 		Linked: p.placed.Load() && !p.gone.Load(), Promised: core.Time(n.promised.Load()), Slaves: slaves,
 	}
 }

@@ -98,7 +98,7 @@ func (x *exchange) send() error {
 	updated, done := context.WithTimeout(x.n.ctx, maxDocumentsFirst) // the table can wait for the repair of a record
 	x.link.work.Go(func() {
 		defer done()
-		x.n.parts.States.UpdateDocument(work.OffsetQueue)
+		x.n.log.States.UpdateDocument(work.OffsetQueue)
 	})
 	<-updated.Done()
 	return x.sendNewer(context.Background())

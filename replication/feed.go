@@ -37,7 +37,7 @@ func (s *server) newFeed(from int64) *feed {
 }
 
 // unsent returns the number of written bytes that were not sent yet.
-func (f *feed) unsent() int64 { return f.n.parts.Appender.Written() - f.next }
+func (f *feed) unsent() int64 { return f.n.log.Appender.Written() - f.next }
 
 // read returns a block with the next part of the log below a physical offset. It ends with a complete record if
 // possible, so that the receiver has nothing to buffer. The caller writes the head.

@@ -32,7 +32,7 @@ func (n *Node) keepPointFor(h *hello) int64 {
 	if !h.Full || h.Purpose != toFollow {
 		return 0
 	}
-	return n.parts.Retention.KeepPoint(n.ctx)
+	return n.log.Retention.KeepPoint(n.ctx)
 }
 
 // awaitDocuments waits until a full slave has handled the documents. The first record may end its connection. It also

@@ -147,7 +147,7 @@ func (n *Node) writeNote(l *loss) error {
 
 // count sets Messages, and the offsets of Last. It reports whether all records were readable.
 func (l *lossNote) count(n *Node) (isWhole bool) {
-	scan := n.parts.Log.Scan(l.From, l.To, false)
+	scan := n.log.Log.Scan(l.From, l.To, false)
 	defer scan.Close()
 	for isWhole = true; ; isWhole = false {
 		for scan.Next() {

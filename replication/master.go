@@ -78,10 +78,10 @@ func (m *master) attach() {
 	}
 	areNeeded := func() bool { return ws.upTo.Load() <= m.n.log.Ends().Written } // not for a master that may be alone
 	m.n.log.SetReplicas(m.admit, held, areNeeded)
-	m.n.parts.Retention.SetSlowestSlave(m.n.slowestSlave)
-	m.n.parts.Retention.SetSlowestExpectedSlave(m.n.slowestExpectedSlave)
-	m.n.parts.Retention.SetSlowestKnownSlave(m.n.slowestKnownSlave)
-	m.n.parts.Retention.SetLatestSlaveBegin(m.latestSlaveBegin)
+	m.n.log.Retention.SetSlowestSlave(m.n.slowestSlave)
+	m.n.log.Retention.SetSlowestExpectedSlave(m.n.slowestExpectedSlave)
+	m.n.log.Retention.SetSlowestKnownSlave(m.n.slowestKnownSlave)
+	m.n.log.Retention.SetLatestSlaveBegin(m.latestSlaveBegin)
 }
 
 // serve lets slaves follow. continues: the log has every record that this node has ever sent.
@@ -110,7 +110,7 @@ func (m *master) openLog(ctx context.Context) error {
 	if m.waitsForSlaves() {
 		m.floor.Store(n.state.get().Policy.Shown)
 	}
-	if err := n.parts.Lead(ctx, m.floor.Load()); err != nil {
+	if err := n.log.Lead(ctx, m.floor.Load()); err != nil {
 		return err
 	}
 	m.mu.Lock() // else a concurrent count could store the offset of an earlier epoch again

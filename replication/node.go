@@ -28,7 +28,6 @@ import (
 type Node struct {
 	store    *warmlog.Store
 	log      *parts.Parts // of the store
-	parts    *parts.Parts // of the store
 	o        Options
 	state    *stateFile
 	history  atomic.Pointer[knownHistory]
@@ -141,7 +140,7 @@ func start(store *warmlog.Store, o Options) (*Node, error) {
 	n.observeLosses()
 	n.done.Go(n.watchFaults)
 	n.done.Go(n.seekFormerMaster)
-	n.parts.Replication = part{n}
+	n.log.Replication = part{n}
 	if n.listener != nil {
 		n.done.Go(n.accept)
 	}
@@ -151,7 +150,6 @@ func start(store *warmlog.Store, o Options) (*Node, error) {
 // newNode returns a node without a role.
 func newNode(store *warmlog.Store, o Options, state *stateFile) *Node {
 	n := &Node{store: store, log: parts.Of(store), o: o, state: state, connections: connections{max: o.MaxLinks}}
-	n.parts = parts.Of(store)
 	n.repairs, n.faults = newRepairs(n), fault.NewList(o.Logger)
 	n.faults.IsOver = n.isFaultOver
 	n.oldPeers.limit, n.oldPeers.seen = o.MaxLinks, map[string]time.Time{}
@@ -212,7 +210,7 @@ func (n *Node) advertised() string {
 func (n *Node) Close() error { return n.closeOnce() }
 
 func (n *Node) close() error {
-	defer started.Delete(n.parts.Paths)
+	defer started.Delete(n.log.Paths)
 	n.beginClose()
 	n.closing.Store(true)
 	if n.o.Lease != nil {

@@ -135,7 +135,7 @@ func (c *copier) prepareLog(ctx context.Context, w *welcome) error {
 	if err := c.n.joinArchive(w); err != nil {
 		return err
 	}
-	if err := c.n.parts.Archive.Adopt(w.Archive, begin); err != nil {
+	if err := c.n.log.Archive.Adopt(w.Archive, begin); err != nil {
 		return err
 	}
 	c.compareTombstones(w)

@@ -14,9 +14,9 @@ func (n *Node) place(h *hello) (welcome, error) {
 	w := welcome{
 		Name: n.o.Name, SegmentSize: n.store.SegmentSize(), Epochs: es, From: ends.Min, End: ends.Written,
 		Flush: n.o.AckFlushed, DeadAfter: n.o.maxSilence(), Term: st.Term, Policy: st.Policy,
-		KeepPoint: n.keepPointFor(h), Archive: n.parts.Archive.Offer(), KnowsArchives: true, Removals: st.Removals,
+		KeepPoint: n.keepPointFor(h), Archive: n.log.Archive.Offer(), KnowsArchives: true, Removals: st.Removals,
 	}
-	w.Origin, w.WritesArchive = n.parts.Archive.Origin(), n.parts.Archive.IsEstablished()
+	w.Origin, w.WritesArchive = n.log.Archive.Origin(), n.log.Archive.IsEstablished()
 	ours := core.History{Epochs: es, Min: ends.Min, End: ends.Written}
 	h.Epochs = ours.EpochsOf(h.history())
 	if h.Purpose != toFollow && es.Shared(h.Epochs, h.End) < h.End { // the other node would truncate its log
@@ -38,7 +38,7 @@ func (n *Node) place(h *hello) (welcome, error) {
 		}
 		if w.StartOver {
 			n.placeAnew(h, &w)
-			w.Archive = n.parts.Archive.Offer() // it must reach the place where the copy begins
+			w.Archive = n.log.Archive.Offer() // it must reach the place where the copy begins
 			return w, nil
 		}
 		w.From, last = w.Shared, w.Shared

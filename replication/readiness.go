@@ -77,13 +77,13 @@ func (n *Node) checkOwnState() error {
 	if ends.Failed != nil {
 		return ends.Failed
 	}
-	for _, c := range n.parts.Health.Conditions() {
+	for _, c := range n.log.Health.Conditions() {
 		if c.Refuses() {
 			return fmt.Errorf("%s: %w", c.Name, c.Err)
 		}
 	}
 	if n.leading.Load() {
-		return cmp.Or(n.master.admit(), n.parts.Health.Refusal())
+		return cmp.Or(n.master.admit(), n.log.Health.Refusal())
 	}
 	if err := n.whyNoMaster(); err != nil {
 		return fmt.Errorf("this slave follows no master: %w", err)

@@ -27,7 +27,7 @@ type repairs struct {
 }
 
 func newRepairs(n *Node) *repairs {
-	return &repairs{n: n, store: n.parts.Repair, again: make(chan struct{}, 1)}
+	return &repairs{n: n, store: n.log.Repair, again: make(chan struct{}, 1)}
 }
 
 // run repairs the log until ctx ends.

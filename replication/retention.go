@@ -34,7 +34,7 @@ func (n *Node) slowestSlave() int64 {
 func (s *server) noteBegin(w *welcome) {
 	if !w.StartOver && s.them.Min > s.n.log.Ends().Min {
 		s.peer.begin.Store(min(s.them.Min, w.From))
-		s.n.parts.Retention.FollowEnd()
+		s.n.log.Retention.FollowEnd()
 	}
 }
 

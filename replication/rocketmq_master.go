@@ -51,7 +51,7 @@ func (n *Node) placeRocketMQ(p *peer, at int64) (int64, error) {
 	switch {
 	case at < 0 || at >= maxOffset:
 		return 0, fmt.Errorf("no replication protocol starts with %q", report(at))
-	case n.parts.Archive.IsUsed():
+	case n.log.Archive.IsUsed():
 		return 0, errArchiveProtocol
 	case at > ends.Visible:
 		known.CompareAndSwap(never, ends.Visible)

@@ -57,7 +57,7 @@ func (n *Node) followRocketMQ(ctx context.Context, l *link) error {
 	if n.hasArchive() {
 		return refusedHere(errArchiveProtocol)
 	}
-	if err := layout.RecordRocketMQMaster(n.parts.Paths); err != nil { // a broker imports its timers later
+	if err := layout.RecordRocketMQMaster(n.log.Paths); err != nil { // a broker imports its timers later
 		return err
 	}
 	// RocketMQ masters only send what consumers may see. Remove the limit of an earlier master.

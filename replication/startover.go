@@ -35,12 +35,12 @@ func (n *Node) startOver(ctx context.Context, w *welcome) error {
 	}
 	other := w.Extent
 	other.From, other.End = w.From, w.End
-	gap, err := n.parts.Retention.FindGap(ctx, other)
+	gap, err := n.log.Retention.FindGap(ctx, other)
 	if err != nil {
 		return fmt.Errorf("find the records that only this log may have: %w", err)
 	}
 	isArchived := w.Archive.Exists() && w.Archive.Start <= gap.From && gap.To <= w.Archive.End
-	if isArchived && !n.parts.Queues.Sources().IsSource() { // a source may be meant to outlast the archive
+	if isArchived && !n.log.Queues.Sources().IsSource() { // a source may be meant to outlast the archive
 		gap = layout.Gap{}
 	}
 	gap.Time = n.store.Now().UnixMilli()
@@ -83,11 +83,11 @@ func (n *Node) recordGap(gap layout.Gap, begin int64) error {
 }
 
 // demand returns what the limits of this node keep of a log that it copies from the start.
-func (n *Node) demand() retention.Demand { return n.parts.Retention.Demand(n.store.Now().UnixMilli()) }
+func (n *Node) demand() retention.Demand { return n.log.Retention.Demand(n.store.Now().UnixMilli()) }
 
 // placeAnew completes the welcome of a node that starts over.
 func (n *Node) placeAnew(h *hello, w *welcome) {
-	w.From = n.parts.Retention.BeginFor(n.ctx, h.Demand)
+	w.From = n.log.Retention.BeginFor(n.ctx, h.Demand)
 	w.End = max(w.End, w.From) // the log may have grown meanwhile
-	w.Extent = n.parts.Retention.ExtentFrom(w.From)
+	w.Extent = n.log.Retention.ExtentFrom(w.From)
 }

@@ -136,7 +136,7 @@ func (n *Node) Status() Status {
 
 // status adds what only a master knows.
 func (m *master) status(s *Status) {
-	monitor := m.n.parts.Health
+	monitor := m.n.log.Health
 	stopped := cmp.Or(monitor.Failure(), m.admit())
 	s.State, s.Accepts = "accepts messages", stopped == nil
 	if err := cmp.Or(stopped, monitor.Refusal()); err != nil {

@@ -83,7 +83,7 @@ func (s *server) sendRecords(ctx context.Context, f *feed, ends *commitlog.Ends)
 		return err
 	}
 	if f.next/s.n.store.SegmentSize() > segment { // before the slave can be full
-		s.n.parts.Retention.FollowEnd()
+		s.n.log.Retention.FollowEnd()
 	}
 	return nil
 }

@@ -99,7 +99,7 @@ func (s *supplies) beforeWelcome(w *welcome) {
 
 // start begins to supply the master at an address, unless that has gone on during a pause.
 func (s *supplies) start(address, ticket string) {
-	if s == nil || s.ticket != "" || ticket == "" || !s.n.parts.IsNode {
+	if s == nil || s.ticket != "" || ticket == "" || !s.n.log.IsNode {
 		return
 	}
 	ctx, cancel := context.WithCancel(s.n.ctx)
@@ -219,7 +219,7 @@ var supplyBuffers = sync.Pool{New: func() any { return new([]byte) }}
 func (s *supplying) answer(ctx context.Context, r *read) {
 	buffer := supplyBuffers.Get().(*[]byte)
 	defer supplyBuffers.Put(buffer)
-	a, err := s.n.parts.Supplier.Supply(ctx, r.request(), (*buffer)[:0])
+	a, err := s.n.log.Supplier.Supply(ctx, r.request(), (*buffer)[:0])
 	if err != nil {
 		_ = s.send(ctx, readHead{ID: r.ID, Error: err.Error()}, nil)
 		return

@@ -21,7 +21,7 @@ type ticket struct {
 
 // issueTicket returns the ticket for the welcome of a slave. Only the store of a node fetches records.
 func (s *server) issueTicket() string {
-	if s.them.Purpose != toFollow || !s.n.parts.IsNode {
+	if s.them.Purpose != toFollow || !s.n.log.IsNode {
 		return ""
 	}
 	t := s.peer.ticket.Load()

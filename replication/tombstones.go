@@ -20,7 +20,7 @@ import (
 // confirmed messages.
 
 // tombstones returns those of the whole log.
-func (n *Node) tombstones() *tombstone.Set { return n.parts.Queues.Tombstones() }
+func (n *Node) tombstones() *tombstone.Set { return n.log.Queues.Tombstones() }
 
 // sendInAdvance sends the tombstones from a physical offset on that the other node cannot take from the log. It has
 // those of an earlier set, which may be nil.
@@ -129,7 +129,7 @@ func (n *Node) adoptTombstones(ctx context.Context, corrections []warmlog.Deleti
 	if len(corrections) == 0 {
 		return nil
 	}
-	if err := n.parts.ReplaceTombstones(ctx, corrections); err != nil {
+	if err := n.log.ReplaceTombstones(ctx, corrections); err != nil {
 		return fmt.Errorf("adopt the deletions of the other node: %w", err)
 	}
 	n.o.Logger.Warn("deletions of queues differed from those of the master", "queues", len(corrections))

@@ -28,7 +28,7 @@ func (n *Node) introduce(l *link, why purpose, what want) (nonce []byte, err err
 	}
 	// While retention is paused, a slave keeps all segments, so it copies all. A node that is about to lead still takes
 	// the short copy, because the whole group waits for it.
-	followsWithLimits := why == toFollow && !n.parts.IsPausedByUser()
+	followsWithLimits := why == toFollow && !n.log.IsPausedByUser()
 	if followsWithLimits || what == wantsLog {
 		h.Demand = n.demand()
 	}
@@ -61,8 +61,8 @@ func (c *copier) start(ctx context.Context, w *welcome) error {
 	if c.purpose == toFollow {
 		n.documents.enlist(ctx, c.docs)
 	}
-	n.parts.Retention.SetMastersKeepPoint(w.KeepPoint)
-	n.parts.Retention.NoteMaster()
+	n.log.Retention.SetMastersKeepPoint(w.KeepPoint)
+	n.log.Retention.NoteMaster()
 	if w.StartOver && ends.Written > ends.Min {
 		n.o.Logger.Warn("the other node no longer has any part of this log, which starts over",
 			"from", w.From, "had", ends.Written)
