@@ -144,7 +144,8 @@ type ArchiveStats struct {
 // before a planned stop after which only the archive is left: Close uploads nothing.
 //
 // It waits while the bucket fails, and adds that failure to the error of ctx. The error is [ErrRole] at a slave, and
-// [ErrInvalid] without Options.Archive. Like [Store.Retain], it must not be called by the callbacks of retention.
+// in a replicated store that is open without its replication. It is [ErrInvalid] without Options.Archive. Like
+// [Store.Retain], it must not be called by the callbacks of retention.
 func (s *Store) FlushArchive(ctx context.Context) error {
 	err := s.archiver.Flush(ctx, func() error {
 		switch {
@@ -156,6 +157,8 @@ func (s *Store) FlushArchive(ctx context.Context) error {
 			return fmt.Errorf("%w: Options.Archive has no Bucket", ErrInvalid)
 		case s.Role() != getmessage.Master:
 			return parts.Of(s).RefuseAsSlave(fmt.Errorf("%w: only the master uploads", ErrRole))
+		case s.replicas.Load() == nil && !(retentionHost{s}).MayRoll():
+			return fmt.Errorf("%w: the store uploads only while its replication runs: open it as a node", ErrRole)
 		}
 		return s.health.Failure()
 	})

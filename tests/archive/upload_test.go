@@ -1,11 +1,13 @@
 package archive_test
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
+	"github.com/warmlog/warmlog/replication"
 )
 
 // An upload that lags reads the log from the disk, and takes that bandwidth from appends and replays.
@@ -33,5 +35,21 @@ func TestUploadReadsTheLogOnce(t *testing.T) {
 	}
 	if cost.Bytes > logBytes*3/2 { // the store reads other files, too
 		t.Errorf("the upload of %d bytes has read %d", logBytes, cost.Bytes)
+	}
+}
+
+// A store of a node uploads only within its own epoch, which a plain Open does not begin.
+func TestFlushFailsInAReplicatedStoreWithoutItsReplication(t *testing.T) {
+	r := newRig(t)
+	n, err := replication.Start(r.Store, replication.Options{})
+	must(t, err)
+	waitfor.Call(t, "the role", n.Ready)
+	r.add(1, "t")
+	must(t, n.Close())
+	r.reopen()
+	flushed := make(chan error, 1)
+	go func() { flushed <- r.FlushArchive(t.Context()) }()
+	if err := waitfor.Receive(t, "the result of FlushArchive", flushed); !errors.Is(err, warmlog.ErrRole) {
+		t.Errorf("FlushArchive returned %v", err)
 	}
 }
