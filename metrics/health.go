@@ -20,10 +20,8 @@ func (c *collector) replicationRefusal() string {
 		}
 		return ""
 	}
-	if refusal := parts.Of(c.store).ReplicasRefusal; refusal != nil { // nil in a read-only store
-		if err := refusal(); err != nil {
-			return "replication: " + err.Error()
-		}
+	if err := parts.Of(c.store).ReplicasRefusal(); err != nil {
+		return "replication: " + err.Error()
 	}
 	return ""
 }

@@ -1,7 +1,6 @@
 package nameservice_test
 
 import (
-	"net"
 	"sync"
 	"testing"
 
@@ -9,6 +8,7 @@ import (
 	"github.com/warmlog/warmlog/broker/nameservice"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 )
 
 func TestUsersProtectEachListener(t *testing.T) {
@@ -20,8 +20,7 @@ func TestUsersProtectEachListener(t *testing.T) {
 	defer serving.Wait()
 	defer s.Close()
 	for range 2 {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		storetest.Must(t, err)
+		l := testport.Listen(t)
 		serving.Go(func() { _ = s.Serve(l) }) // until Close
 		c, err := remoting.Dial(t.Context(), l.Addr().String(), remoting.Options{})
 		storetest.Must(t, err)

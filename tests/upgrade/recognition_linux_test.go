@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/testproc"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
@@ -20,9 +21,7 @@ import (
 
 // tap passes the connections of a free address on to another one, and keeps the bytes that come back.
 func tap(t *testing.T, to string) (address string, answers *testproc.Log) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	storetest.Must(t, err)
-	t.Cleanup(func() { _ = listener.Close() })
+	listener := testport.Listen(t)
 	answers = new(testproc.Log)
 	pass := func(from net.Conn) {
 		defer from.Close()
