@@ -294,8 +294,8 @@ func (s *Store) Dispatch(ctx context.Context) error {
 //     a truncation. Retention also takes Writer.flushing alone.
 //  6. The locks of the packages dispatch, indexer, commitlog, consumequeue and tombstone, as their comments describe.
 //     An append with a unique key holds dedup.Window.mu around those of commitlog.
-//  7. One of: dispatch.Dispatcher.listMu, acks.Queue.mu, Store.backgroundMu, and the locks of package health, the timeline,
-//     the log, the waiters, the disk scheduler and the state file.
+//  7. One of: dispatch.Dispatcher.listMu, acks.Queue.mu, Store.backgroundMu, and the locks of package health, the
+//     timeline, the log, the waiters, the disk scheduler and the state file.
 //
 // The packages statelog and archiver describe their own locks. A pull takes none of the above if its queue has messages
 // and its files are mapped. At the end of a queue it writes buffered appends and dispatches the rest of the log, with

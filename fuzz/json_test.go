@@ -131,12 +131,14 @@ func checkTable(t *testing.T, path string, b []byte, got *loaded) {
 		var corruption *message.CorruptionError
 		if !errors.As(got.err, &corruption) || !errors.Is(got.err, message.ErrCorrupt) ||
 			!errors.Is(got.err, tables.ErrNoGoodCopy) ||
-			corruption.File != path || corruption.Offset < 0 || corruption.Offset > int64(len(text)) || got.table != nil {
+			corruption.File != path || corruption.Offset < 0 || corruption.Offset > int64(len(text)) ||
+			got.table != nil {
 			t.Fatalf("%v", got.err)
 		}
 		return
 	}
-	if got.origin.Path != path || got.origin.Why != nil || got.origin.Skipped < 0 || got.origin.SkippedAt < 0 || got.origin.SkippedAt >= int64(len(text)) {
+	if got.origin.Path != path || got.origin.Why != nil || got.origin.Skipped < 0 || got.origin.SkippedAt < 0 ||
+		got.origin.SkippedAt >= int64(len(text)) {
 		t.Fatalf("%+v of %d bytes", got.origin, len(b))
 	}
 	if textErr != nil {

@@ -115,7 +115,9 @@ func checkCompared(ctx context.Context, s *warmlog.Store) error {
 }
 
 // firstDifference returns the first physical offset at which two logs differ, or to or more if they do not.
-func firstDifference(ctx context.Context, stores [2]*warmlog.Store, from, to int64, progress func(warmlog.Progress)) (int64, error) {
+func firstDifference(
+	ctx context.Context, stores [2]*warmlog.Store, from, to int64, progress func(warmlog.Progress),
+) (int64, error) {
 	const block = 1 << 20
 	bufs := [2][]byte{make([]byte, block), make([]byte, block)}
 	for off := from; off < to; {

@@ -26,9 +26,10 @@ type callback struct {
 // appendAsync begins an append whose result goes to a channel, which must have room for it.
 func (m *machine) appendAsync(size int, d warmlog.Durability, results chan<- callback) {
 	began, store := time.Now(), m.store
-	parts.Of(store).AppendAsync(storetest.Message("unread", 0, 0, size), d == warmlog.Flushed, func(at parts.Appended, err error) {
-		results <- callback{outcome{warmlog.Appended(at), err}, time.Since(began), parts.Of(store).Ends().Visible}
-	})
+	parts.Of(store).AppendAsync(storetest.Message("unread", 0, 0, size), d == warmlog.Flushed,
+		func(at parts.Appended, err error) {
+			results <- callback{outcome{warmlog.Appended(at), err}, time.Since(began), parts.Of(store).Ends().Visible}
+		})
 }
 
 // receiveInOrder returns as many results as their channel has room for. They must have the order of the appends.

@@ -146,7 +146,8 @@ func (n *node) lead() {
 // sees reports each change of the high watermark.
 func (n *node) sees() {
 	to := int64(-1)
-	for parts.Of(n.store).Await(context.Background(), func() bool { return parts.Of(n.store).Ends().Visible != to }) == nil {
+	hasMoved := func() bool { return parts.Of(n.store).Ends().Visible != to }
+	for parts.Of(n.store).Await(context.Background(), hasMoved) == nil {
 		to = parts.Of(n.store).Ends().Visible
 		n.tell("V %d", to)
 	}

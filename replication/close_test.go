@@ -39,7 +39,9 @@ var appendWays = map[string]func(*testing.T, *warmlog.Store, *message.Message) o
 	},
 	"AppendAsync": func(_ *testing.T, s *warmlog.Store, m *message.Message) outcome {
 		done := make(chan outcome, 1)
-		parts.Of(s).AppendAsync(m, false, func(at parts.Appended, err error) { done <- outcome{warmlog.Appended(at), err} })
+		parts.Of(s).AppendAsync(m, false, func(at parts.Appended, err error) {
+			done <- outcome{warmlog.Appended(at), err}
+		})
 		return <-done
 	},
 }

@@ -36,7 +36,8 @@ func (f *feed) check(ctx context.Context, to int64) (*corrupt.Range, error) {
 
 // sendCorrupt sends the corrupt range with which the log continues, and the high watermark.
 func (f *feed) sendCorrupt(ctx context.Context, found corrupt.Range, visible int64) error {
-	if err := f.link.sendDeletions(f.n.store.Deletions(), found.From+1, found.To); err != nil { // their records are lost
+	// The records of these deletions are lost.
+	if err := f.link.sendDeletions(f.n.store.Deletions(), found.From+1, found.To); err != nil {
 		return err
 	}
 	found, b, err := f.n.repairs.store.Export(ctx, found)

@@ -35,7 +35,8 @@ func TestOneConnectionCopiesWholeLog(t *testing.T) {
 				n := 16 + int(binary.BigEndian.Uint32(sent[8:]))
 				if sent[12] == 6 { // an acknowledgement
 					mu.Lock()
-					if to, has := int64(binary.BigEndian.Uint64(sent[16:])), parts.Of(slave.store).Ends().Written; to > has {
+					to, has := int64(binary.BigEndian.Uint64(sent[16:])), parts.Of(slave.store).Ends().Written
+					if to > has {
 						t.Errorf("the slave acknowledges the log up to %d, and has it up to %d", to, has)
 					}
 					acks++

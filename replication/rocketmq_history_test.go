@@ -214,7 +214,8 @@ func TestRocketMQMasterHasOtherSegments(t *testing.T) {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			store, err := warmlog.Open(t.TempDir(), warmlog.Options{SegmentSize: size, Role: getmessage.Slave})
 			must(t, err)
-			must(t, parts.Of(store).AppendRaw(t.Context(), 0, logBytes(t, dir, 0, ends[9]))) // fits into a segment of both sizes
+			// These bytes fit into a segment of both sizes.
+			must(t, parts.Of(store).AppendRaw(t.Context(), 0, logBytes(t, dir, 0, ends[9])))
 			slave := startOn(t, "", store, replication.Options{Name: "slave", Protocol: replication.RocketMQ, Master: replication.At(realMaster(t, dir, 0, ends[399]))})
 			s := until(t, slave, func(s replication.Status) bool { return strings.Contains(s.State, "segments have another size") })
 			t.Log(s.State)

@@ -31,7 +31,8 @@ type rocketStream struct {
 
 // request asks a master for its log from a physical offset on. 0: from its last segment on.
 func (n *Node) request(l *link, from int64) (*rocketStream, error) {
-	s := &rocketStream{l: l, in: bodyReader{segment: n.store.SegmentSize(), next: from}, buf: make([]byte, blockSize), rate: rate{perSecond: n.o.Rate}}
+	s := &rocketStream{l: l, in: bodyReader{segment: n.store.SegmentSize(), next: from}, buf: make([]byte, blockSize),
+		rate: rate{perSecond: n.o.Rate}}
 	return s, errors.Join(l.trust(), l.send(report(from)))
 }
 

@@ -22,7 +22,8 @@ const findTimeout = 90 * time.Second
 // findKeys returns the keys in the options, or else those that the AWS SDK finds.
 func findKeys(o Options) (aws.Credentials, error) {
 	if o.AccessKey != "" {
-		return aws.Credentials{AccessKeyID: o.AccessKey, SecretAccessKey: o.SecretKey, SessionToken: o.SessionToken}, nil
+		keys := aws.Credentials{AccessKeyID: o.AccessKey, SecretAccessKey: o.SecretKey, SessionToken: o.SessionToken}
+		return keys, nil
 	}
 	var client config.HTTPClient = &http.Client{Transport: o.Transport}
 	if o.Transport == nil {

@@ -242,7 +242,8 @@ func TestSinceSkipsOnlyUnchangedSuites(t *testing.T) {
 		}
 	}
 	const runs, skipped = "== vet in ./bench/volume", "needs ./check --only peers"
-	if out, _ := s.check(0, "--only peers --since HEAD"); strings.Contains(out, runs) || !strings.Contains(out, skipped) {
+	out, _ := s.check(0, "--only peers --since HEAD")
+	if strings.Contains(out, runs) || !strings.Contains(out, skipped) {
 		t.Errorf("an unchanged module is not listed as skipped:\n%s", out)
 	}
 	for _, change := range [][2]string{{"new.go", "package peers\n"}, {"doc.go", "package peers // changed\n"}} {

@@ -267,16 +267,17 @@ func (p *producer) append(off int64, n int) (placed int64, err error) {
 	var mu sync.Mutex
 	for range 1 + n%30 {
 		group.Add(1)
-		parts.Of(p.s).AppendAsync(crashMessage(p.id, off+placed), d == warmlog.Flushed, func(r parts.Appended, failed error) {
-			defer group.Done()
-			mu.Lock()
-			defer mu.Unlock()
-			if failed == nil {
-				p.ack(warmlog.Appended(r), d)
-			} else {
-				err = failed
-			}
-		})
+		parts.Of(p.s).AppendAsync(crashMessage(p.id, off+placed), d == warmlog.Flushed,
+			func(r parts.Appended, failed error) {
+				defer group.Done()
+				mu.Lock()
+				defer mu.Unlock()
+				if failed == nil {
+					p.ack(warmlog.Appended(r), d)
+				} else {
+					err = failed
+				}
+			})
 		mu.Lock()
 		refused := err != nil
 		mu.Unlock()

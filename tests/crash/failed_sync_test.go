@@ -122,7 +122,9 @@ func failedFlush(t *testing.T, s *warmlog.Store, flushed bool, begun func(acks [
 		refused("a later append", err)
 		_, err = s.Put(ctx, warmlog.PutOptions{Durability: warmlog.Flushed}, crashMessage(0, 0), crashMessage(1, 0))
 		refused("a later batch", err)
-		parts.Of(s).AppendAsync(crashMessage(0, 0), false, func(_ parts.Appended, err error) { refused("a later asynchronous append", err) })
+		parts.Of(s).AppendAsync(crashMessage(0, 0), false, func(_ parts.Appended, err error) {
+			refused("a later asynchronous append", err)
+		})
 		refused("health", s.Health())
 	}
 	refused("a deletion", s.DeleteQueue(ctx, crashTopic, 0))

@@ -103,8 +103,9 @@ func TestFollowerHealthAfterFullDisk(t *testing.T) {
 		disk := disktest.New(t, 32)
 		follower := storetest.Create(t, filepath.Join(disk, "store"), warmlog.Options{SegmentSize: segment, Durability: d, Role: getmessage.Slave})
 		filler := disktest.Fill(t, disk)
-		if err := parts.Of(follower).AppendRaw(ctx, 0, part); !errors.Is(err, warmlog.ErrNoSpace) || !errors.Is(follower.Health(), warmlog.ErrNoSpace) {
-			t.Fatalf("full disk: %v; health: %v", err, follower.Health())
+		refused := parts.Of(follower).AppendRaw(ctx, 0, part)
+		if !errors.Is(refused, warmlog.ErrNoSpace) || !errors.Is(follower.Health(), warmlog.ErrNoSpace) {
+			t.Fatalf("full disk: %v; health: %v", refused, follower.Health())
 		}
 		disktest.Free(t, filler)
 		_, err := follower.Retain(ctx) // measures the free space, as the background does

@@ -125,7 +125,8 @@ func promoteStep(t *testing.T, p *plan, s *warmlog.Store, report func(string, ..
 	must(t, s.SetRole(ctx, getmessage.Slave))
 	var all []warmlog.Deletion
 	for id := range int32(doomedQueues) {
-		all = append(all, warmlog.Deletion{Topic: doomedTopic, QueueID: id, Position: parts.Of(s).Ends().Written + 1000})
+		all = append(all,
+			warmlog.Deletion{Topic: doomedTopic, QueueID: id, Position: parts.Of(s).Ends().Written + 1000})
 	}
 	must(t, parts.Of(s).ApplyDeletions(all))
 	must(t, s.SetRole(ctx, getmessage.Master))

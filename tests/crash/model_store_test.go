@@ -93,7 +93,8 @@ func (m *modelStore) open(t testing.TB) {
 		must(t, err)
 	}
 	if m.o.Role == getmessage.Slave {
-		if err := parts.Of(m.store).SetVisibleLimit(math.MaxInt64); !noRoom(err) { // needs space if there is no state file
+		// The call needs space if there is no state file.
+		if err := parts.Of(m.store).SetVisibleLimit(math.MaxInt64); !noRoom(err) {
 			must(t, err)
 		}
 	}

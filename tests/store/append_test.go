@@ -369,7 +369,9 @@ func TestAsyncAppendNeedsReplicaThatJoinsDuringSync(t *testing.T) {
 		return 0, answer
 	}, nil)
 	done := make(chan error, 1)
-	parts.Of(s).AppendAsync(storetest.Message("orders", 0, 0, 100), true, func(_ parts.Appended, err error) { done <- err })
+	parts.Of(s).AppendAsync(storetest.Message("orders", 0, 0, 100), true, func(_ parts.Appended, err error) {
+		done <- err
+	})
 	if err := waitfor.Receive(t, "the callback", done); !errors.Is(err, lacks) {
 		t.Errorf("the append returns %v", err)
 	}

@@ -162,7 +162,8 @@ func TestDeletionBeyondEndKeepsNewMessages(t *testing.T) {
 			_, end := master.Bounds()
 			replicate(t, slave, master, end)
 			must(t, slave.Dispatch(ctx))
-			must(t, parts.Of(slave).ApplyDeletions([]warmlog.Deletion{{Topic: "orders", QueueID: 0, Position: end + 5000}}))
+			must(t, parts.Of(slave).ApplyDeletions([]warmlog.Deletion{{Topic: "orders", QueueID: 0,
+				Position: end + 5000}}))
 			if reopened {
 				must(t, slave.Close())
 				slave = storetest.Create(t, dirs[1], replicaOptions(warmlog.Written, getmessage.Master))
@@ -280,7 +281,8 @@ func TestReaderFollowsDeletionsInPairs(t *testing.T) {
 func TestTombstoneCannotNameAnotherDirectory(t *testing.T) {
 	s := storetest.Create(t, t.TempDir(), warmlog.Options{Role: getmessage.Slave})
 	for _, topic := range []string{"", "..", "../../other/consumequeue/orders", "a\x00"} {
-		if err := parts.Of(s).ApplyDeletions([]warmlog.Deletion{{Topic: topic, Position: 1 << 40}}); !errors.Is(err, warmlog.ErrInvalid) {
+		err := parts.Of(s).ApplyDeletions([]warmlog.Deletion{{Topic: topic, Position: 1 << 40}})
+		if !errors.Is(err, warmlog.ErrInvalid) {
 			t.Errorf("topic %q: %v", topic, err)
 		}
 	}

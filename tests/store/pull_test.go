@@ -50,7 +50,9 @@ func TestPullWaitsForAMatchingMessage(t *testing.T) {
 		var b getmessage.Batch
 		defer b.Release()
 		storetest.Append(t, w, "orders", 0, 0, 150)
-		time.AfterFunc(time.Second, func() { parts.Of(w).AppendAsync(&message.Message{Topic: "orders", Tags: "rare"}, false, nil) })
+		time.AfterFunc(time.Second, func() {
+			parts.Of(w).AppendAsync(&message.Message{Topic: "orders", Tags: "rare"}, false, nil)
+		})
 		req := getmessage.Request{Topic: "orders", Filter: getmessage.NewTagFilter("rare", true)}
 		must(t, r.Pull(ctx, &req, &b))
 		if len(b.Records()) != 1 || b.NextOffset != 151 {
@@ -105,7 +107,9 @@ func TestPullAnyTakesTurns(t *testing.T) {
 			storetest.Append(t, w, "orders", int32(id), 0, n)
 			reqs = append(reqs, getmessage.Request{Topic: "orders", QueueID: int32(id), MaxMessages: 1})
 		}
-		time.AfterFunc(time.Second, func() { parts.Of(w).AppendAsync(&message.Message{Topic: "orders", QueueID: 3}, false, nil) })
+		time.AfterFunc(time.Second, func() {
+			parts.Of(w).AppendAsync(&message.Message{Topic: "orders", QueueID: 3}, false, nil)
+		})
 		last := -1
 		for n := range 41 {
 			i, err := r.PullAny(ctx, reqs, &b)

@@ -38,7 +38,8 @@ func replicate(t testing.TB, to, from *warmlog.Store, until int64) {
 		storetest.AwaitEnds(t, from, "more of the log", func(e commitlog.Ends) bool {
 			return e.Written > off+int64(len(buf))
 		})
-		n, err := parts.Of(from).ReadRaw(off+int64(len(buf)), buf[len(buf):min(cap(buf), len(buf)+1000, int(until-off))])
+		n, err := parts.Of(from).ReadRaw(off+int64(len(buf)),
+			buf[len(buf):min(cap(buf), len(buf)+1000, int(until-off))])
 		must(t, err)
 		buf = buf[:len(buf)+n]
 		whole := commitlog.CompleteRaw(off, buf, replicaSegment)
@@ -382,7 +383,8 @@ func TestQueueOffsetAtPhysicalOffset(t *testing.T) {
 	end := parts.Of(s).Ends().Written
 	for _, one := range append(places, place{end, next}) {
 		for queue, want := range one.offsets {
-			if got, err := parts.Of(s).QueueOffset(ctx, "orders", int32(queue), one.physical); err != nil || got != want {
+			got, err := parts.Of(s).QueueOffset(ctx, "orders", int32(queue), one.physical)
+			if err != nil || got != want {
 				t.Errorf("queue %d has offset %d at %d, not %d (%v)", queue, got, one.physical, want, err)
 			}
 		}

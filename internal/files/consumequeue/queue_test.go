@@ -25,8 +25,8 @@ import (
 
 // newQueue returns a queue with a number of entries per file.
 func newQueue(dir string, log *commitLog, entries int64) (*consumequeue.Queue, *consumequeue.Options) {
-	o := &consumequeue.Options{Dir: dir, FileSize: entries * consumequeue.EntrySize, Files: mapfile.NewCache(0), Log: log,
-		Dirty: func(*consumequeue.Queue) {}}
+	o := &consumequeue.Options{Dir: dir, FileSize: entries * consumequeue.EntrySize, Files: mapfile.NewCache(0),
+		Log: log, Dirty: func(*consumequeue.Queue) {}}
 	return consumequeue.NewQueue("T", 0, o), o
 }
 

@@ -54,8 +54,8 @@ type State struct {
 	Fall       TimeFall
 	// Archived is set if the log may have an archive. The store then has format 3.
 	Archived bool
-	// Inherited is the last value of Durable in a state without the part "warmold1", or 0. Retention deletes less of the
-	// log below it, because an upgrade must delete nothing: see spared.go in package retention.
+	// Inherited is the last value of Durable in a state without the part "warmold1", or 0. Retention deletes less of
+	// the log below it, because an upgrade must delete nothing: see spared.go in package retention.
 	Inherited int64
 }
 

@@ -284,7 +284,8 @@ func TestTruncationUndoesAck(t *testing.T) {
 	at := n.store.Stats().Written
 	must(t, n.Ack(ctx, kept...))
 	lost := n.expect(one, "b1")
-	must(t, errors.Join(n.store.SetRole(ctx, getmessage.Slave), parts.Of(n.store).Truncate(ctx, at), n.store.SetRole(ctx, getmessage.Master)))
+	must(t, errors.Join(n.store.SetRole(ctx, getmessage.Slave), parts.Of(n.store).Truncate(ctx, at),
+		n.store.SetRole(ctx, getmessage.Master)))
 	n.expect(one, "b1")
 	is(t, n.Ack(ctx, lost...), workqueue.ErrStale)
 	must(t, n.Ack(ctx, kept...))

@@ -21,11 +21,12 @@ import (
 var (
 	ErrLayout = kinds.New("index-layout",
 		"the size of the index file does not match any number of slots and entries")
-	ErrShort      = kinds.New("index-short", "the index file is truncated")
-	ErrHeader     = kinds.New("index-header", "the header of the index file does not match its entries")
-	ErrSlot       = kinds.New("index-slot", "the slot does not hold the newest entry of its chain")
-	ErrChain      = kinds.New("index-chain", "the entry does not link to the previous one of its chain")
-	ErrPlace      = kinds.New("index-place", "the offset in the entry is outside the range of its file, or out of order")
+	ErrShort  = kinds.New("index-short", "the index file is truncated")
+	ErrHeader = kinds.New("index-header", "the header of the index file does not match its entries")
+	ErrSlot   = kinds.New("index-slot", "the slot does not hold the newest entry of its chain")
+	ErrChain  = kinds.New("index-chain", "the entry does not link to the previous one of its chain")
+	ErrPlace  = kinds.New("index-place",
+		"the offset in the entry is outside the range of its file, or out of order")
 	ErrNoRecord   = kinds.New("index-no-record", "no record begins at the offset in the entry")
 	ErrWrongKey   = kinds.New("index-wrong-key", "the record of the entry does not have this key")
 	ErrMissingKey = kinds.New("index-missing-key", "a key of a record within the file's range has no entry")
