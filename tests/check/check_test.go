@@ -208,8 +208,9 @@ func TestWithoutArgumentsOnlyTheEngineIsTested(t *testing.T) {
 	s.write("tests/crash/kill_test.go", "package sample\nimport \"testing\"\n"+declaration+" record(t) }\n")
 	want := runs("crash", false, kill)
 	for short, packages := range map[bool]string{
-		false: ". commitlog consumequeue pagecache getmessage message fuzz",
-		true:  "replication node group schedule tests/store",
+		false: ". commitlog consumequeue pagecache getmessage message fuzz " +
+			"internal/files/commitlog internal/files/consumequeue internal/files/waiters",
+		true: "replication node group internal/node/workqueue schedule tests/store",
 	} {
 		for name := range strings.FieldsSeq(packages) {
 			s.write(name+"/sample_test.go", strings.ReplaceAll(sampleTests, "PACKAGE", name))
