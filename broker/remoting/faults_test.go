@@ -278,3 +278,33 @@ func TestTooLargeAnswers(t *testing.T) {
 		}
 	}
 }
+
+// The answers for a closed connection are still being made. Their bytes are refused, and must not count meanwhile.
+func TestRefusedMemoryOfAClosedConnectionClosesNoOtherOne(t *testing.T) {
+	const limit = 4 << 20
+	accepted := make(chan *Conn, 1)
+	address, _ := startServer(t, Options{MaxMemory: limit, Handler: func(r *Request) {
+		accepted <- r.Conn()
+		_ = r.Ticket().Answer(&Command{}) // the call reports a failure
+	}})
+	connect := func() *Conn {
+		if _, err := dial(t, address, Options{}).Call(t.Context(), &Command{}); err != nil {
+			t.Fatal(err)
+		}
+		return <-accepted
+	}
+	open, closed := connect(), connect()
+	if err := open.addMemory(limit/2 - uncountedMemory); err != nil {
+		t.Fatal(err)
+	}
+	closed.Close()
+	if closed.addMemory(limit/8) == nil {
+		t.Error("a closed connection gets memory")
+	}
+	l := open.o.memory
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.conns[open].closing {
+		t.Error("the open connection is closed for bytes that were refused")
+	}
+}

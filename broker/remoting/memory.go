@@ -30,11 +30,19 @@ type connMemory struct {
 // it is for the input buffer.
 const uncountedMemory = 2 * maxIdleBuffer
 
-// update sets the counted memory of a connection, and reports whether the connection must be closed. The caller holds
-// the lock of the connection.
-func (l *memoryLimit) update(c *Conn, bytes int64) (tooMuch bool) {
+// update sets the counted memory of a connection, and reports whether the connection must be closed. It then
+// counts with ifClosed instead, so that other connections never see refused bytes. The caller holds the lock of the
+// connection.
+func (l *memoryLimit) update(c *Conn, bytes, ifClosed int64) (tooMuch bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if tooMuch = l.setLocked(c, bytes); tooMuch {
+		l.setLocked(c, ifClosed)
+	}
+	return tooMuch
+}
+
+func (l *memoryLimit) setLocked(c *Conn, bytes int64) (tooMuch bool) {
 	m := l.conns[c]
 	if m == nil {
 		m = &connMemory{isNewcomer: c.isNewcomer}
@@ -99,24 +107,32 @@ func (s *Server) Memory() (used, limit int64) {
 
 // addMemoryLocked adds n bytes, which may be negative, to the memory of the connection.
 func (c *Conn) addMemoryLocked(n int) {
-	before := max(0, c.memory-uncountedMemory)
+	before := counted(c.memory)
 	c.memory += n
-	if now := max(0, c.memory-uncountedMemory); now != before {
-		if c.o.memory.update(c, int64(now)) {
-			c.closeLocked(ErrFull)
-		}
+	if now := counted(c.memory); now != before && c.o.memory.update(c, now, now) {
+		c.closeLocked(ErrFull)
 	}
 }
+
+// counted returns the part of a connection's memory that counts for the limit.
+func counted(bytes int) int64 { return int64(max(0, bytes-uncountedMemory)) }
 
 // addMemory does the same. If the connection has ended, or is closed because of these bytes, it returns an error and
 // does not count them.
 func (c *Conn) addMemory(n int) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.addMemoryLocked(n)
+	return c.tryAddMemoryLocked(n)
+}
+
+func (c *Conn) tryAddMemoryLocked(n int) error {
 	if n > 0 && c.err != nil {
-		c.addMemoryLocked(-n)
 		return c.err
 	}
+	if before, now := counted(c.memory), counted(c.memory+n); now != before && c.o.memory.update(c, now, before) {
+		c.closeLocked(ErrFull)
+		return c.err
+	}
+	c.memory += n
 	return nil
 }

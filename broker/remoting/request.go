@@ -72,8 +72,9 @@ func (t Ticket) AddMemory(n int) error {
 	if t.pending.answered.Load() { // nothing would free these bytes
 		return c.err
 	}
-	t.pending.memory += n
-	c.addMemoryLocked(n)
+	if c.tryAddMemoryLocked(n) == nil {
+		t.pending.memory += n
+	}
 	if c.err != nil && !t.pending.answered.Swap(true) {
 		c.finishLocked(t.pending)
 	}
