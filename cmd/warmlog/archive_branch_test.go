@@ -115,3 +115,11 @@ func TestLostPageIsGivenUpOnlyByForce(t *testing.T) {
 		t.Errorf("cat prints %d messages", strings.Count(out, "\n"))
 	}
 }
+
+// wantRefused runs a command line that must fail with an exit code and a text, and print no result.
+func wantRefused(t *testing.T, wantCode int, want string, args ...string) {
+	t.Helper()
+	if out, errOut, code := tool(t, args...); code != wantCode || !strings.Contains(errOut, want) || out != "" {
+		t.Errorf("%v: exit %d, %s%s; want %q", args, code, out, errOut, want)
+	}
+}

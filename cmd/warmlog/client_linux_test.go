@@ -19,14 +19,6 @@ func at(address, line string) []string {
 	return append(strings.Fields(line), "--broker", address, "--timeout", "3m")
 }
 
-// wantRefused runs a command line that must fail with an exit code and a text, and print no result.
-func wantRefused(t *testing.T, wantCode int, want string, args ...string) {
-	t.Helper()
-	if out, errOut, code := tool(t, args...); code != wantCode || !strings.Contains(errOut, want) || out != "" {
-		t.Errorf("%v: exit %d, %s%s; want %q", args, code, out, errOut, want)
-	}
-}
-
 // call sends a request that must succeed.
 func call(t *testing.T, conn *remoting.Conn, code int32, body string, fields ...any) *remoting.Command {
 	t.Helper()
