@@ -147,8 +147,8 @@ func (s *Store) asResults(b *appendBatch, in *Input, ms []*message.Message) []*m
 }
 
 // A consumer that copies the properties of its input also copies the unique key. That key identifies the input, so
-// results that share it are not repeats of each other. This file tells such results from those that have a key in order
-// to be left out: see PutOptions.Commit.
+// results that share it are not repeats of each other. The rest of this file tells such results from those that have a
+// key in order to be left out: see PutOptions.Commit.
 //
 // That takes the keys of the input, and no append may wait for a read. So a batch with a commit and duplicates makes
 // two attempts, like one with a batchKey. A batch without duplicates reads nothing.

@@ -279,7 +279,7 @@ func TestTooLargeAnswers(t *testing.T) {
 	}
 }
 
-// The answers for a closed connection are still being made. Their bytes are refused, and must not count meanwhile.
+// The answers for a closed connection are still being made. Their bytes are refused, and must never count.
 func TestRefusedMemoryOfAClosedConnectionClosesNoOtherOne(t *testing.T) {
 	const limit = 4 << 20
 	accepted := make(chan *Conn, 1)
