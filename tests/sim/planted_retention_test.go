@@ -8,10 +8,10 @@ import "github.com/warmlog/warmlog/internal/testing/planted"
 var retentionBugs = []planted.Bug{
 	bug("records-not-carried", "internal/store/statelog/carried.go",
 		"if !isNeeded {", `if !isNeeded || planted("records-not-carried") {`),
-	bug("tombstones-expire-without-node", "deletion.go",
+	bug("tombstones-expire-without-node", "deletion_state.go",
 		"if s.groups == nil {", `if s.groups == nil && planted("tombstones-expire-without-node") { return nil }
 		if s.groups == nil {`),
-	bug("tombstones-expire-unsaved", "deletion.go",
+	bug("tombstones-expire-unsaved", "deletion_state.go",
 		"!s.states.IsSaved(work.OffsetQueue)",
 		`!s.states.IsSaved(work.OffsetQueue) && !planted("tombstones-expire-unsaved")`),
 	bug("uncopied-work-goes", "internal/store/retention/plan.go",
