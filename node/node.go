@@ -50,7 +50,7 @@ func Open(ctx context.Context, dir string, o Options) (*Node, error) {
 	n.router.SetView(router.View{
 		Router: n.router, Replication: n.replication, Topics: n.catalog.Table, Workers: &n.workers,
 	})
-	parts.Of(n.store).SetSlaveRefusal(n.refuseAsSlave)
+	parts.Of(n.store).Node = forStore{n}
 	n.offsets.CountReads()
 	return n, nil
 }

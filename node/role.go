@@ -95,9 +95,12 @@ func (n *Node) wrongRole() error {
 	return &NotMasterError{Master: memberOf(n.router.Master())}
 }
 
-// refuseAsSlave is wrongRole for calls of the node's store. Its error is always a warmlog.ErrRole.
-func (n *Node) refuseAsSlave() error {
-	err := n.wrongRole()
+// forStore is a node as its store sees it.
+type forStore struct{ node *Node }
+
+// RefuseAsSlave is wrongRole for calls of the node's store. Its error is always a warmlog.ErrRole.
+func (f forStore) RefuseAsSlave() error {
+	err := f.node.wrongRole()
 	if errors.Is(err, warmlog.ErrRole) {
 		return err
 	}

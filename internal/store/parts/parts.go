@@ -81,8 +81,8 @@ type Parts struct {
 
 	// Router is nil unless the store belongs to a node or broker, which sets it before users get the store.
 	Router Router
-
-	slaveRefusal func() error // see SetSlaveRefusal
+	// Node is nil unless the store belongs to a node of package node, which sets it at the same time.
+	Node Node
 }
 
 // Access is embedded in the store. It adds no exported name to it.

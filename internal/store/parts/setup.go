@@ -36,6 +36,3 @@ type Options interface{ storeSetup() *Setup }
 
 // SetupOf returns the setup within the options of a store.
 func SetupOf(o Options) *Setup { return o.storeSetup() }
-
-// SetManualRetention sets Setup.ManualRetention.
-func SetManualRetention(o Options) { SetupOf(o).ManualRetention = true }

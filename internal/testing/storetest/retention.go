@@ -11,6 +11,6 @@ import (
 // A long Retention.Interval is not enough: Open, new limits, uploads and a full disk also start a run in the
 // background, which a busy machine can delay until any later step of the test.
 func ManualRetention(o warmlog.Options) warmlog.Options {
-	parts.SetManualRetention(&o)
+	parts.SetupOf(&o).ManualRetention = true
 	return o
 }
