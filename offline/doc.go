@@ -1,13 +1,12 @@
 // Package offline has tools to examine and repair a store: [Inspect] lists its parts, [Verify] compares its
-// files with one another, [Repair] rebuilds queues and index from the log, [Diff] compares the logs of two
-// stores, and [Residency] reports which parts are in the page cache.
+// files with one another, [Repair] rebuilds queues and index from the log, and [Diff] compares the logs of two
+// stores.
 //
 // All of them except Repair change no data, and can run while another process writes the store. They leave the page
 // cache as it was. To include the reads of Open in that, set DropBehind in the options of the store. MaxDiskRate there
 // limits the rate at which they read.
 //
-// Inspect, Verify, Repair and Diff fail for a directory that is no store, and create no file there. A [ResidencyWatch]
-// may begin before its store exists.
+// Inspect, Verify, Repair and Diff fail for a directory that is no store, and create no file there.
 //
 // [RestoreArchive] makes a new store from an archive. [DropBranch] and [GiveUpPages] also work on its bucket, and can
 // run beside its stores.

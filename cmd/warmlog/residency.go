@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog/internal/files/layout"
-	"github.com/warmlog/warmlog/offline"
+	"github.com/warmlog/warmlog/internal/store/residency"
 	"github.com/warmlog/warmlog/pagecache"
 	"golang.org/x/term"
 )
@@ -117,7 +117,7 @@ func (a *app) runResidency(ctx context.Context, dir string, watch, runs bool) er
 	if err := layout.CheckStore(layout.Store(dir)); err != nil {
 		return err
 	}
-	w, err := offline.NewResidencyWatch(dir)
+	w, err := residency.NewWatch(dir)
 	if err != nil {
 		return err
 	}
@@ -153,7 +153,7 @@ func (a *app) runResidency(ctx context.Context, dir string, watch, runs bool) er
 	}
 }
 
-func (a *app) showResidency(r *offline.Residency, watch, runs bool) error {
+func (a *app) showResidency(r *residency.Report, watch, runs bool) error {
 	if a.json {
 		if err := writeJSON(a.out, residencyLine(r)); err != nil {
 			return err
@@ -175,7 +175,7 @@ func (a *app) showResidency(r *offline.Residency, watch, runs bool) error {
 	return a.out.Flush()
 }
 
-func residencyLine(r *offline.Residency) *residencyJSON {
+func residencyLine(r *residency.Report) *residencyJSON {
 	m := r.Memory
 	line := &residencyJSON{
 		Host:     hostJSON{m.RAM, m.Limit, m.Group, m.Source, known(m.Used), known(m.Cache), notEmpty(m.Note), r.Threshold},
@@ -186,14 +186,14 @@ func residencyLine(r *offline.Residency) *residencyJSON {
 		if i == 0 {
 			line.Prober.proberJSON = proberLine(p.Prober)
 		} else {
-			line.Prober.Others = append(line.Prober.Others, otherProberJSON{p.File, proberLine(p.Prober)})
+			line.Prober.Others = append(line.Prober.Others, otherProberJSON{p.Path, proberLine(p.Prober)})
 		}
 	}
 	for _, s := range r.Segments {
-		line.Segments = append(line.Segments, segmentResidentJSON{s.File, s.From, s.To, residentLine(s)})
+		line.Segments = append(line.Segments, segmentResidentJSON{s.Path, s.From, s.To, residentLine(s)})
 	}
 	for _, q := range r.Queues {
-		line.Queues = append(line.Queues, queueResidentJSON{q.File, q.Topic, q.ID, q.From, q.To, residentLine(q)})
+		line.Queues = append(line.Queues, queueResidentJSON{q.Path, q.Topic, q.ID, q.From, q.To, residentLine(q)})
 	}
 	return line
 }
@@ -217,7 +217,7 @@ func proberLine(p *pagecache.Prober) proberJSON {
 	return line
 }
 
-func residentLine(f offline.ResidentFile) residentJSON {
+func residentLine(f residency.File) residentJSON {
 	if !f.Known {
 		return residentJSON{Bytes: f.Bytes}
 	}

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/warmlog/warmlog/offline"
+	"github.com/warmlog/warmlog/internal/store/residency"
 	"github.com/warmlog/warmlog/pagecache"
 )
 
@@ -52,7 +52,7 @@ func TestResidencyText(t *testing.T) {
 // Unknown residency is null in JSON, and has a reason in text.
 func TestResidencyUnknown(t *testing.T) {
 	store := fixture(t, "5.3.3-clean")
-	w, err := offline.NewResidencyWatch(store)
+	w, err := residency.NewWatch(store)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,8 +60,8 @@ func TestResidencyUnknown(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.Probers = []offline.ResidencyProber{{Prober: new(pagecache.Prober)}}
-	for _, files := range [][]offline.ResidentFile{r.Segments, r.Queues} {
+	r.Probers = []residency.Prober{{Prober: new(pagecache.Prober)}}
+	for _, files := range [][]residency.File{r.Segments, r.Queues} {
 		for i := range files {
 			files[i].Known, files[i].Why = false, "not tested"
 		}
@@ -120,20 +120,21 @@ func TestResidencyOfAFileThatCannotBeExamined(t *testing.T) {
 }
 
 func TestStrip(t *testing.T) {
-	some := offline.ResidentFile{Bytes: 1000, Written: 800, Known: true, Runs: [][2]int64{{5000, 5100}, {5105, 5200}, {5250, 5300}, {5310, 5320}, {5599, 5600}}}
+	some := residency.File{Bytes: 1000, Written: 800, Known: true,
+		Runs: [][2]int64{{5000, 5100}, {5105, 5200}, {5250, 5300}, {5310, 5320}, {5599, 5600}}}
 	for _, c := range []struct {
-		file  offline.ResidentFile
+		file  residency.File
 		base  int64
 		width int
 		want  string
 	}{
 		{some, 5000, 10, "█▓▒░·░··  "},
 		{some, 5000, 1, "░"},
-		{offline.ResidentFile{Bytes: 3, Written: 3, Known: true, Runs: [][2]int64{{0, 3}}}, 0, 8, "████████"},
-		{offline.ResidentFile{Bytes: 80, Written: 40}, 0, 8, "????    "},
-		{offline.ResidentFile{Bytes: 1<<63 - 1, Written: 1<<63 - 1, Known: true}, 0, 8, "········"},
+		{residency.File{Bytes: 3, Written: 3, Known: true, Runs: [][2]int64{{0, 3}}}, 0, 8, "████████"},
+		{residency.File{Bytes: 80, Written: 40}, 0, 8, "????    "},
+		{residency.File{Bytes: 1<<63 - 1, Written: 1<<63 - 1, Known: true}, 0, 8, "········"},
 	} {
-		if got := strip(&residentFile{ResidentFile: c.file, base: c.base}, c.width); got != c.want {
+		if got := strip(&residentFile{File: c.file, base: c.base}, c.width); got != c.want {
 			t.Errorf("%+v: %q; want %q", c.file, got, c.want)
 		}
 	}

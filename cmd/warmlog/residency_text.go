@@ -8,7 +8,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"github.com/warmlog/warmlog/offline"
+	"github.com/warmlog/warmlog/internal/store/residency"
 	"github.com/warmlog/warmlog/pagecache"
 )
 
@@ -16,19 +16,19 @@ const stripWidth = 48 // characters
 
 // residentFile is a row of a table.
 type residentFile struct {
-	offline.ResidentFile
+	residency.File
 	base  int64 // offset of the file's first byte in its runs
 	label string
 }
 
-func printResidency(out io.Writer, r *offline.Residency, runs bool) {
+func printResidency(out io.Writer, r *residency.Report, runs bool) {
 	printf(out, "store        %s\n", printable(r.Dir))
 	printf(out, "memory       %v\n", r.Memory)
 	printf(out, "threshold    %s, %d %% of it\n", size(r.Threshold), pagecache.DefaultRatio)
 	for i, p := range r.Probers {
 		printf(out, "prober       %v", p.Prober)
 		if i > 0 {
-			printf(out, " (for %s)", printable(p.File))
+			printf(out, " (for %s)", printable(p.Path))
 		}
 		printf(out, "\n")
 		if err := p.Prober.Direct(); err != nil {
@@ -39,7 +39,7 @@ func printResidency(out io.Writer, r *offline.Residency, runs bool) {
 	}
 	var segments, queues []residentFile
 	for _, s := range slices.Backward(r.Segments) { // the newest first
-		segments = append(segments, residentFile{s, s.From, filepath.Base(s.File)})
+		segments = append(segments, residentFile{s, s.From, filepath.Base(s.Path)})
 	}
 	for _, q := range r.Queues {
 		queues = append(queues, residentFile{q, 0, fmt.Sprintf("%d\t%d\t%s", q.From, q.ID, printable(q.Topic))})
@@ -67,7 +67,7 @@ func where(slave bool) string {
 }
 
 // part describes how much of a part of the log is resident.
-func part(l offline.ResidentPart) string {
+func part(l residency.Part) string {
 	if !l.Known {
 		return "unknown of " + size(l.Bytes)
 	}
@@ -107,7 +107,7 @@ func printFiles(out io.Writer, labels string, files []residentFile, runs bool) {
 	}
 	for _, f := range files {
 		if runs && len(f.Runs) > 0 {
-			printf(out, "\n%s\n", printable(f.File))
+			printf(out, "\n%s\n", printable(f.Path))
 			for _, run := range f.Runs {
 				printf(out, "  [%d, %d) %s\n", run[0], run[1], size(run[1]-run[0]))
 			}

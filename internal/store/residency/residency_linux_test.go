@@ -1,4 +1,4 @@
-package offline_test
+package residency_test
 
 import (
 	"context"
@@ -12,10 +12,10 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/residency"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/tempdir"
 	"github.com/warmlog/warmlog/message"
-	"github.com/warmlog/warmlog/offline"
 	"golang.org/x/sys/unix"
 )
 
@@ -44,14 +44,14 @@ func newStore(t *testing.T) *storetest.Store {
 func setResident(t *testing.T, path string, runs ...[2]int64) {
 	t.Helper()
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
-	must(t, err)
+	storetest.Must(t, err)
 	defer f.Close()
 	storetest.Evict(t, f)
-	must(t, unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_RANDOM)) // no read-ahead
+	storetest.Must(t, unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_RANDOM)) // no read-ahead
 	for _, r := range runs {
 		for at := r[0]; at < r[1]; at++ {
 			_, err := f.ReadAt(make([]byte, 1), at*page)
-			must(t, err)
+			storetest.Must(t, err)
 		}
 		lock(t, f, r[0]*page, (r[1]-r[0])*page)
 	}
@@ -61,9 +61,9 @@ func setResident(t *testing.T, path string, runs ...[2]int64) {
 func lock(t *testing.T, f *os.File, off, n int64) {
 	t.Helper()
 	b, err := unix.Mmap(int(f.Fd()), off, int(n), unix.PROT_READ, unix.MAP_SHARED)
-	must(t, err)
-	t.Cleanup(func() { must(t, unix.Munmap(b)) })
-	must(t, unix.Madvise(b, unix.MADV_RANDOM))
+	storetest.Must(t, err)
+	t.Cleanup(func() { storetest.Must(t, unix.Munmap(b)) })
+	storetest.Must(t, unix.Madvise(b, unix.MADV_RANDOM))
 	if err := unix.Mlock(b); err != nil {
 		t.Skip("needs permission to lock pages (ulimit -l):", err)
 	}
@@ -77,7 +77,7 @@ func inBytes(base int64, runs ...[2]int64) (all [][2]int64) {
 	return all
 }
 
-// Residency reports exactly the resident pages, and changes neither them nor the store.
+// Report reports exactly the resident pages, and changes neither them nor the store.
 func TestResidencyReportsResidentPages(t *testing.T) {
 	storetest.Prober(t)
 	s := newStore(t)
@@ -96,14 +96,14 @@ func TestResidencyReportsResidentPages(t *testing.T) {
 	setResident(t, queue, [2]int64{2, 3})
 	next, _ := s.QueueFile("late", 1, queueFileSize/20)
 	setResident(t, next, [2]int64{0, 2})
-	r := residency(t, s.Dir())
+	r := look(t, s.Dir())
 	if len(r.Segments) != len(resident) || len(r.Queues) != 2 || len(r.Probers) != 1 || r.Failed != 0 || len(r.Notes) != 0 {
 		t.Fatalf("%d segments, %d queue files, %d probers, %q", len(r.Segments), len(r.Queues), len(r.Probers), r.Notes)
 	}
-	if p := r.Probers[0]; !p.Prober.Known() || p.File != r.Segments[0].File {
-		t.Errorf("%v was asked about %s", p.Prober, p.File)
+	if p := r.Probers[0]; !p.Prober.Known() || p.Path != r.Segments[0].Path {
+		t.Errorf("%v was asked about %s", p.Prober, p.Path)
 	}
-	check := func(f offline.ResidentFile, want [][2]int64) {
+	check := func(f residency.File, want [][2]int64) {
 		t.Helper()
 		n := int64(0)
 		for _, run := range want {
@@ -127,7 +127,8 @@ func TestResidencyReportsResidentPages(t *testing.T) {
 	check(r.Queues[0], inBytes(0, [2]int64{2, 3}))
 	check(r.Queues[1], inBytes(0, [2]int64{0, 2}))
 	checkSummary(t, r, s.Pos())
-	if again := residency(t, s.Dir()); !reflect.DeepEqual(again.Segments, r.Segments) || !reflect.DeepEqual(again.Queues, r.Queues) {
+	again := look(t, s.Dir())
+	if !reflect.DeepEqual(again.Segments, r.Segments) || !reflect.DeepEqual(again.Queues, r.Queues) {
 		t.Errorf("a second look: %+v, %+v; the first %+v, %+v", again.Segments, again.Queues, r.Segments, r.Queues)
 	}
 	if after := storetest.Tree(t, s.Dir()); !reflect.DeepEqual(before, after) {
@@ -136,7 +137,7 @@ func TestResidencyReportsResidentPages(t *testing.T) {
 }
 
 // checkSummary checks what follows from the segments of [TestResidencyReportsResidentPages]. pos is the end of the log.
-func checkSummary(t *testing.T, r *offline.Residency, pos int64) {
+func checkSummary(t *testing.T, r *residency.Report, pos int64) {
 	t.Helper()
 	if r.Begin != 7*segmentSize || r.End < pos || r.End > pos+page {
 		t.Skipf("needs a file system that reports holes: log from %d to %d, the last record ends at %d",
@@ -144,7 +145,8 @@ func checkSummary(t *testing.T, r *offline.Residency, pos int64) {
 	}
 	const last, half, batch = 9 * segmentSize, 9*segmentSize + segmentSize/2, 256 << 10
 	resident := min(half, r.End) - last
-	if want := (offline.ResidentPart{From: r.Begin, To: r.End, Bytes: r.End - r.Begin, Resident: resident + 3*page, Known: true}); r.Tail != want {
+	want := residency.Part{From: r.Begin, To: r.End, Bytes: r.End - r.Begin, Resident: resident + 3*page, Known: true}
+	if r.Tail != want {
 		t.Errorf("tail %+v, want %+v", r.Tail, want)
 	}
 	if part := r.Range(last, half); !part.All() || part.Bytes != segmentSize/2 {
@@ -160,19 +162,19 @@ func checkSummary(t *testing.T, r *offline.Residency, pos int64) {
 func TestResidencyOfAStoreInUse(t *testing.T) {
 	dir := tempdir.OnDisk(t)
 	s, err := warmlog.Open(dir, warmlog.Options{SegmentSize: segmentSize})
-	must(t, err)
+	storetest.Must(t, err)
 	defer s.Close()
 	end := int64(0)
 	for range 40 {
 		r, err := s.Append(context.Background(), &message.Message{Topic: "orders", Body: make([]byte, 10000)})
-		must(t, err)
+		storetest.Must(t, err)
 		end = r.PhysicalOffset + int64(r.Size)
 	}
 	f, err := os.Open(filepath.Join(dir, "commitlog", "00000000000000000000"))
-	must(t, err)
+	storetest.Must(t, err)
 	defer f.Close()
 	lock(t, f, 0, end)
-	r := residency(t, dir)
+	r := look(t, dir)
 	if !r.Segments[0].Known {
 		t.Skip("needs a file system that reports page residency:", r.Segments[0].Why)
 	}
@@ -187,14 +189,14 @@ func TestResidencyOfForeignFiles(t *testing.T) {
 	in := func(name string) string { return filepath.Join(s.Paths.CommitLog(), name) }
 	elsewhere := filepath.Join(tempdir.OnDisk(t), "elsewhere")
 	path, _ := s.Segment(8 * segmentSize)
-	must(t, os.Rename(path, elsewhere))
-	must(t, os.Symlink(elsewhere, path))
-	must(t, os.Symlink("00000000000000000002", in("00000000000000000002")))
-	must(t, os.Mkdir(in("00000000000000000003"), 0o755))
-	must(t, unix.Mkfifo(in("00000000000000000004"), 0o600))
-	must(t, os.WriteFile(in("09223372036854775807"), make([]byte, 10), 0o600))
-	must(t, os.WriteFile(in("foreign"), nil, 0o600))
-	r := residency(t, s.Dir())
+	storetest.Must(t, os.Rename(path, elsewhere))
+	storetest.Must(t, os.Symlink(elsewhere, path))
+	storetest.Must(t, os.Symlink("00000000000000000002", in("00000000000000000002")))
+	storetest.Must(t, os.Mkdir(in("00000000000000000003"), 0o755))
+	storetest.Must(t, unix.Mkfifo(in("00000000000000000004"), 0o600))
+	storetest.Must(t, os.WriteFile(in("09223372036854775807"), make([]byte, 10), 0o600))
+	storetest.Must(t, os.WriteFile(in("foreign"), nil, 0o600))
+	r := look(t, s.Dir())
 	for _, want := range []string{
 		in("00000000000000000002") + ": too many levels of symbolic links",
 		in("00000000000000000003") + ": not a file of the store",
@@ -206,7 +208,8 @@ func TestResidencyOfForeignFiles(t *testing.T) {
 			t.Errorf("no note %q in\n%s", want, strings.Join(r.Notes, "\n"))
 		}
 	}
-	if len(r.Notes) != 5 || r.Failed != 1 || len(r.Segments) != 4 || r.Segments[1].File != path || r.Segments[1].Bytes != segmentSize {
+	if len(r.Notes) != 5 || r.Failed != 1 || len(r.Segments) != 4 ||
+		r.Segments[1].Path != path || r.Segments[1].Bytes != segmentSize {
 		t.Errorf("%d failed, %+v\n%s", r.Failed, r.Segments, strings.Join(r.Notes, "\n"))
 	}
 }
@@ -221,9 +224,9 @@ func TestResidencyOfTwoOwners(t *testing.T) {
 	if err := os.Chown(path, 65534, 65534); errors.Is(err, fs.ErrPermission) {
 		t.Skip("needs permission to change the owner of a file")
 	} else {
-		must(t, err)
+		storetest.Must(t, err)
 	}
-	if r := residency(t, s.Dir()); len(r.Probers) != 2 || r.Probers[1].File != path {
+	if r := look(t, s.Dir()); len(r.Probers) != 2 || r.Probers[1].Path != path {
 		t.Errorf("%+v", r.Probers)
 	}
 }

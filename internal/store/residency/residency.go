@@ -1,4 +1,6 @@
-package offline
+// Package residency reports which parts of a store are in the page cache, for the command of that name. It reads no
+// data and creates no file, so it can run beside a writer, and begin before its store exists.
+package residency
 
 import (
 	"cmp"
@@ -23,34 +25,34 @@ const (
 	pullBytes = 256 << 10 // the largest batch that RocketMQ reads from memory
 )
 
-// Residency describes which parts of a store are in the page cache.
-type Residency struct {
+// Report describes which parts of a store are in the page cache.
+type Report struct {
 	Dir       string
 	Memory    pagecache.Memory
-	Threshold int64             // distance from the end of the log, in bytes, up to which RocketMQ's rule assumes residency
-	Probers   []ResidencyProber // the one for the oldest segment first
-	Segments  []ResidentFile    // by offset
-	Queues    []ResidentFile    // by topic, queue and offset
+	Threshold int64    // distance from the end of the log, in bytes, up to which RocketMQ's rule assumes residency
+	Probers   []Prober // the one for the oldest segment first
+	Segments  []File   // by offset
+	Queues    []File   // by topic, queue and offset
 	// Begin and End are the physical offsets of the log. End includes zeros that a writer has written after
 	// its last record, because the file system cannot distinguish them from records.
 	Begin, End int64
-	Tail       ResidentPart // the last 64 MiB
-	Within     ResidentPart // the part within Threshold
+	Tail       Part // the last 64 MiB
+	Within     Part // the part within Threshold
 	Pulls      []PullOutlook
 	Notes      []string // about files that were ignored, or could not be examined
 	Failed     int      // files and directories that could not be examined
 }
 
-// ResidencyProber is the prober for files with the same owner, mode and file system. The kernel's reports
+// Prober is the prober for files with the same owner, mode and file system. The kernel's reports
 // depend on these.
-type ResidencyProber struct {
-	File   string // the first file examined with it
+type Prober struct {
+	Path   string // the first file examined with it
 	Prober *pagecache.Prober
 }
 
-// ResidentFile describes the resident parts of a segment or queue file. Sizes are in bytes.
-type ResidentFile struct {
-	File     string
+// File describes the resident parts of a segment or queue file. Sizes are in bytes.
+type File struct {
+	Path     string
 	Topic    string // of a queue file
 	ID       int32
 	From, To int64 // physical offsets of a segment, queue offsets of a queue file
@@ -63,8 +65,8 @@ type ResidentFile struct {
 	Runs [][2]int64
 }
 
-// ResidentPart describes how much of a part of the log is resident.
-type ResidentPart struct {
+// Part describes how much of a part of the log is resident.
+type Part struct {
 	From, To int64 // physical offsets
 	Bytes    int64 // written bytes in the range
 	Resident int64
@@ -72,26 +74,26 @@ type ResidentPart struct {
 }
 
 // All reports whether the whole part is known to be resident.
-func (p ResidentPart) All() bool { return p.Known && p.Resident == p.Bytes }
+func (p Part) All() bool { return p.Known && p.Resident == p.Bytes }
 
 // PullOutlook is the expected decision for a pull at one place of the log.
 type PullOutlook struct {
-	From  string       // "beginning", "middle" or "tail"
-	Diff  int64        // bytes to the end of the log
-	Batch ResidentPart // the range that the pull reads: 256 KiB with the records of all queues
+	From  string // "beginning", "middle" or "tail"
+	Diff  int64  // bytes to the end of the log
+	Batch Part   // the range that the pull reads: 256 KiB with the records of all queues
 	// ByDistance and ByResidency report whether the pull should read from the slave: by RocketMQ's rule,
 	// because Diff is above the threshold, or because Batch is not resident. If residency is unknown, both
 	// are equal.
 	ByDistance, ByResidency bool
 }
 
-// ResidencyWatch examines one store repeatedly. It tests the system calls for residency only once. It is not
+// Watch examines one store repeatedly. It tests the system calls for residency only once. It is not
 // safe for concurrent use.
-type ResidencyWatch struct {
+type Watch struct {
 	dir       string
 	threshold *pagecache.Threshold
 	probers   map[proberKey]*pagecache.Prober
-	list      []ResidencyProber
+	list      []Prober
 }
 
 type proberKey struct {
@@ -100,21 +102,21 @@ type proberKey struct {
 	mode     fs.FileMode
 }
 
-// NewResidencyWatch returns a watch of the store in a directory.
-func NewResidencyWatch(dir string) (*ResidencyWatch, error) {
+// NewWatch returns a watch of the store in a directory.
+func NewWatch(dir string) (*Watch, error) {
 	threshold, err := pagecache.NewThreshold(pagecache.ThresholdOptions{})
 	if err != nil {
 		return nil, fmt.Errorf("residency of %s: %w", dir, err)
 	}
-	return &ResidencyWatch{dir: dir, threshold: threshold, probers: map[proberKey]*pagecache.Prober{}}, nil
+	return &Watch{dir: dir, threshold: threshold, probers: map[proberKey]*pagecache.Prober{}}, nil
 }
 
 // Look returns the current residency. It reads no data of the store, so it does not change the result.
-func (w *ResidencyWatch) Look(ctx context.Context) (*Residency, error) {
+func (w *Watch) Look(ctx context.Context) (*Report, error) {
 	if _, err := os.ReadDir(w.dir); err != nil {
 		return nil, fmt.Errorf("residency: %w", err)
 	}
-	r := &Residency{Dir: w.dir}
+	r := &Report{Dir: w.dir}
 	if err := w.threshold.Refresh(); err != nil {
 		r.Notes = append(r.Notes, fmt.Sprintf("cannot read the memory limit, using the previous one: %v", err))
 	}
@@ -149,14 +151,14 @@ func (w *ResidencyWatch) Look(ctx context.Context) (*Residency, error) {
 	return r, nil
 }
 
-func (r *Residency) fail(err error) {
+func (r *Report) fail(err error) {
 	r.Notes = append(r.Notes, err.Error())
 	r.Failed++
 }
 
 // files examines the files of a directory that are named after an offset, in ascending order. From and To are
 // offsets in bytes.
-func (w *ResidencyWatch) files(ctx context.Context, r *Residency, dir string) (files []ResidentFile) {
+func (w *Watch) files(ctx context.Context, r *Report, dir string) (files []File) {
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		r.fail(err)
@@ -176,7 +178,7 @@ func (w *ResidencyWatch) files(ctx context.Context, r *Residency, dir string) (f
 		case !ok || !st.Mode().IsRegular() || base > math.MaxInt64-st.Size():
 			r.Notes = append(r.Notes, path+": not a file of the store, ignored")
 		default:
-			f := ResidentFile{File: path, From: base, To: base + st.Size(), Bytes: st.Size(), Written: st.Size()}
+			f := File{Path: path, From: base, To: base + st.Size(), Bytes: st.Size(), Written: st.Size()}
 			if err := w.file(&f, st); err != nil {
 				f.Why = err.Error()
 				r.fail(err)
@@ -188,17 +190,17 @@ func (w *ResidencyWatch) files(ctx context.Context, r *Residency, dir string) (f
 }
 
 // file reads the residency of one file.
-func (w *ResidencyWatch) file(r *ResidentFile, st fs.FileInfo) error {
-	f, err := os.Open(r.File)
+func (w *Watch) file(r *File, st fs.FileInfo) error {
+	f, err := os.Open(r.Path)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
 	r.Written = fsutil.DataEnd(f, r.Bytes)
-	p := w.prober(r.File, st)
+	p := w.prober(r.Path, st)
 	if r.Runs, r.Known = p.Runs(f, nil, 0, r.Bytes); !r.Known {
 		if p.Known() {
-			return fmt.Errorf("%s: the kernel does not report the residency of this file", r.File)
+			return fmt.Errorf("%s: the kernel does not report the residency of this file", r.Path)
 		}
 		r.Why = p.String()
 	}
@@ -208,7 +210,7 @@ func (w *ResidencyWatch) file(r *ResidentFile, st fs.FileInfo) error {
 	return nil
 }
 
-func (w *ResidencyWatch) prober(path string, st fs.FileInfo) *pagecache.Prober {
+func (w *Watch) prober(path string, st fs.FileInfo) *pagecache.Prober {
 	sys := st.Sys().(*syscall.Stat_t)
 	key := proberKey{uint64(sys.Dev), sys.Uid, sys.Gid, st.Mode().Perm()}
 	if w.probers[key] == nil {
@@ -217,14 +219,14 @@ func (w *ResidencyWatch) prober(path string, st fs.FileInfo) *pagecache.Prober {
 			target = path
 		}
 		w.probers[key] = pagecache.NewProber(target)
-		w.list = append(w.list, ResidencyProber{path, w.probers[key]})
+		w.list = append(w.list, Prober{path, w.probers[key]})
 	}
 	return w.probers[key]
 }
 
 // Range returns the residency of the log between two physical offsets.
-func (r *Residency) Range(from, to int64) ResidentPart {
-	p := ResidentPart{From: from, To: to, Known: true}
+func (r *Report) Range(from, to int64) Part {
+	p := Part{From: from, To: to, Known: true}
 	for _, s := range r.Segments {
 		low, high := max(from, s.From), min(to, s.From+s.Written)
 		if low >= high {
@@ -240,7 +242,7 @@ func (r *Residency) Range(from, to int64) ResidentPart {
 }
 
 // summarize fills in the fields that follow from the segments.
-func (r *Residency) summarize() {
+func (r *Report) summarize() {
 	for i, s := range r.Segments {
 		if i == 0 {
 			r.Begin, r.End = s.From, s.From
