@@ -49,7 +49,7 @@ func (b *Broker) Lags(ctx context.Context) ([]progress.Lag, error) {
 func (b *Broker) Describe(chan<- *prometheus.Desc) {}
 
 // Collect sends metrics with the names, labels and buckets of https://rocketmq.apache.org/docs/observability/01metrics.
-// Topics, and pairs of topic and group, beyond 1,000 share the label value [topiclag.Others].
+// Topics, and pairs of topic and group, beyond 1,000 share the label value "(others)".
 //
 // Labels and meanings are those of RocketMQ 5.3.3. So rocketmq_storage_size is the used space of the file system, and
 // warmlog_log_size_bytes is the size of the log. The metrics differ from RocketMQ's in these points:

@@ -36,7 +36,7 @@ type Request struct {
 	// broker set it for the pulls of their consumers.
 	Verify bool
 
-	// Mark is set by Store.Pull, Store.PullAny and Store.Resume. Leave it zero in a new request.
+	// Mark is set by Store.Pull and Store.PullAny. Leave it zero in a new request.
 	Mark Mark `json:"-"`
 }
 

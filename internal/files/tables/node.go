@@ -52,8 +52,8 @@ func (o *Offsets) Source() (_ *positions.Source, isOwn bool) {
 
 // MergeFiltered is [Consumers.Merge] with filters, which depend on the source of the file.
 func (c *Consumers) MergeFiltered(
-	from *Offsets, filtersFor func(*positions.Source,
-	) positions.Filters) (moved []string) {
+	from *Offsets, filtersFor func(*positions.Source) positions.Filters,
+) (moved []string) {
 	x, _ := splitExtension(from.Rest)
 	filters := filtersFor(x.Source)
 	if filters.Seen != nil {
