@@ -169,6 +169,18 @@ func TestTruncationRewindsQueuesAndReaders(t *testing.T) {
 	p.CheckBounds(t, 0, 0, 4)
 }
 
+// The backlog cache goes back in that call. With the former offset it would pass over a log that is not written yet.
+func TestOffsetFallsBeforeATruncationIsReported(t *testing.T) {
+	p := enginetest.NewParts(t)
+	cut := p.Dispatch(t, 0, 5)[2].Offset
+	var reported []int64
+	p.Dispatcher.OnTruncation(func(from int64) { reported = append(reported, from, p.Dispatcher.Offset()) })
+	truncate(t, p, cut)
+	if !slices.Equal(reported, []int64{cut, cut}) {
+		t.Errorf("the truncation at %d was reported with these ends and offsets: %d", cut, reported)
+	}
+}
+
 func TestClearRemovesMessagesAndTombstones(t *testing.T) {
 	p := enginetest.NewParts(t)
 	p.Dispatch(t, 0, 4)

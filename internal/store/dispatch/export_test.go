@@ -7,3 +7,6 @@ func (d *Dispatcher) Stall(cause error) {
 	d.stalled.Store(&cause)
 	d.options.Health.Update(health.DispatchWaits, "", cause)
 }
+
+// OnTruncation replaces Options.Truncated.
+func (d *Dispatcher) OnTruncation(truncated func(from int64)) { d.options.Truncated = truncated }

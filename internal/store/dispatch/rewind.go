@@ -20,11 +20,11 @@ func (d *Dispatcher) addRewind(logEnd int64, queues []*consumequeue.Queue) {
 
 // rewindTo moves the dispatched offset and the pending deletions back after a truncation. The caller holds mu.
 func (d *Dispatcher) rewindTo(off int64) {
-	d.options.Truncated(off)
 	d.scans.Forget()
 	d.knownFrom.Store(min(d.knownFrom.Load(), off))
 	clear(d.unconfirmed)
 	d.offset.Store(min(d.offset.Load(), off))
+	d.options.Truncated(off)
 	d.addRewind(off, d.queues.All())
 	d.limitPending(off)
 }
