@@ -8,6 +8,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -68,6 +69,7 @@ func readByStore(ctx context.Context, m *member, name string, queues int32, c *t
 }
 
 func TestRoundTripsOfManyQueuesOverlap(t *testing.T) {
+	long.WithoutRace(t)
 	const count = 8
 	places := map[string]func(master, slave *member){
 		"backlog": func(_, _ *member) {},

@@ -22,6 +22,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -630,6 +631,7 @@ func TestConditionNamesASourceWhoseFetchesHang(t *testing.T) {
 }
 
 func TestGivingASourceUpSaysWhatIsLostAndLasts(t *testing.T) {
+	long.WithoutRace(t)
 	bubble.Each(t, duringAbsence, func(t *testing.T, mishap func(*recipe) *member) {
 		r, ctx := openRecipe(t), t.Context()
 		r.master.commit(100)

@@ -10,11 +10,13 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/testing/bubble"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/node"
 )
 
 func TestWarningNamesAGroupThatHoldsTrimsAndHasNeverCommitted(t *testing.T) {
+	long.WithoutRace(t)
 	warning := regexp.MustCompile(`WARN .* has never committed.* group=(\w+) topic=orders`)
 	bubble.Each(t, map[string]int64{"a new queue": 0, "a trimmed queue": 3}, func(t *testing.T, first int64) {
 		var log bytes.Buffer

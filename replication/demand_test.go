@@ -7,12 +7,14 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
 // The log has the segments 0 to 3 of ten minutes ago, and then the segments 4 to 8, of which the last one has one
 // message.
 func TestEmptyNodeCopiesWhatItsLimitsKeep(t *testing.T) {
+	long.WithoutRace(t)
 	type limits = warmlog.Retention
 	const day = 24 * time.Hour
 	keepsUnread := limits{MaxBytes: groupSegment, KeepUnread: true, Readers: readsEventsFrom(9)}

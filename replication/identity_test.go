@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -82,6 +83,7 @@ func (g *group) wantHealthyGroup() {
 }
 
 func TestGroupGoesOnAtOtherAddresses(t *testing.T) {
+	long.WithoutRace(t)
 	ends := map[string]func(*machine){
 		"stopped":   (*machine).stop,
 		"killed":    (*machine).kill,

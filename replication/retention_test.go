@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
@@ -116,6 +117,7 @@ func TestTrimmedSegmentsStayForAnAbsentSlave(t *testing.T) {
 }
 
 func TestAbsentSlaveKeepsNoSegmentAgainstALimit(t *testing.T) {
+	long.WithoutRace(t)
 	causes := map[string]func(*machine){
 		"size":      func(m *machine) { m.limit(warmlog.Retention{MaxBytes: 1}) },
 		"disk":      func(m *machine) { m.limit(warmlog.Retention{DeleteAbove: 1}) },

@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/retention"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
@@ -145,6 +146,7 @@ func TestHistoryIsAFaultUntilItIsArchived(t *testing.T) {
 }
 
 func TestStartOverKeepsWhatTheOwnLimitsWouldKeep(t *testing.T) {
+	long.WithoutRace(t)
 	type limits = warmlog.Retention
 	all, day := []int64{0, 1, 2, 3}, 24*time.Hour
 	for name, row := range map[string]struct {

@@ -51,6 +51,7 @@ func (h *host) wantInherited(want bool) {
 func (h *host) generation() int64 { return h.voter.storage.get().Group.Generation }
 
 func TestVotersBeginAgainWhenAllAnswer(t *testing.T) {
+	long.WithoutRace(t)
 	for name, remember := range amnesias {
 		for _, size := range []struct{ voters, lost int }{{2, 1}, {3, 2}, {5, 3}} {
 			t.Run(fmt.Sprint(name, "/", size), func(t *testing.T) {

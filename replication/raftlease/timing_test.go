@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/warmlog/warmlog/internal/testing/long"
 )
 
 type slowFile struct {
@@ -25,6 +27,7 @@ func (h *host) slowDown(sync time.Duration) {
 
 // Only the master has the TTL in its options, as in a group with arbiters.
 func TestVotersElectOnSlowDisksWithALongTTL(t *testing.T) {
+	long.WithoutRace(t)
 	for _, voters := range []int{3, 5} {
 		for _, ttl := range []time.Duration{defaultTTL, 15 * time.Second, time.Minute} {
 			t.Run(fmt.Sprint(voters, "/", ttl), func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
@@ -29,6 +30,7 @@ var mishaps = map[string]func(t *testing.T, path string){
 }
 
 func TestCorruptObjectIsReportedAndNotDelivered(t *testing.T) {
+	long.WithoutRace(t)
 	bubble.Each(t, mishaps, func(t *testing.T, mishap func(*testing.T, string)) {
 		r := newRig(t)
 		r.add(10, "a")
@@ -52,6 +54,7 @@ func TestCorruptObjectIsReportedAndNotDelivered(t *testing.T) {
 }
 
 func TestCatalogueOutlastsTheLossOfOneCopy(t *testing.T) {
+	long.WithoutRace(t)
 	bubble.Each(t, mishaps, func(t *testing.T, mishap func(*testing.T, string)) {
 		r := newRig(t, func(o *warmlog.Options) { o.SegmentSize = 4096 })
 		r.add(2100, "a")

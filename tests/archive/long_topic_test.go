@@ -6,6 +6,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
@@ -19,6 +20,7 @@ func withLongTopic(age time.Duration) func(*warmlog.Options) {
 }
 
 func TestArchivedTopicKeepsNoSegmentBeyondTheAgeOfTheStore(t *testing.T) {
+	long.WithoutRace(t)
 	ages := map[string]time.Duration{"a year": 365 * 24 * time.Hour, "for ever": 0}
 	bubble.Each(t, ages, func(t *testing.T, age time.Duration) {
 		r := newRig(t, withLongTopic(age))

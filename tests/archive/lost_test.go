@@ -107,6 +107,7 @@ func TestLostPageStopsOnlyItsOwnReaders(t *testing.T) {
 }
 
 func TestWhatTheLogStillHasIsUploadedAgain(t *testing.T) {
+	long.WithoutRace(t)
 	remove := func(r *rig, key string) { must(r.t, r.bucket.Delete(r.t.Context(), key)) }
 	bubble.Each(t, map[string]func(r *rig, earlier []string){
 		"the last uploads": func(r *rig, earlier []string) {

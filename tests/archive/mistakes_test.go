@@ -41,6 +41,7 @@ func (r *rig) fill() *rig {
 }
 
 func TestArchiveOutlastsMistakes(t *testing.T) {
+	long.WithoutRace(t)
 	bubble.Each(t, mistakes, func(t *testing.T, mistake func(*rig)) { mistake(newRig(t).fill()) })
 }
 

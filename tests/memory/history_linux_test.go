@@ -53,7 +53,10 @@ func readHistoryAtRandom(t *testing.T) error {
 	return nil
 }
 
-func TestReadingOldRecordsKeepsTailResident(t *testing.T) { storetest.Retry(t, readHistoryInOrder) }
+func TestReadingOldRecordsKeepsTailResident(t *testing.T) {
+	long.WithoutRace(t)
+	storetest.Retry(t, readHistoryInOrder)
+}
 
 func readHistoryInOrder(t *testing.T) error {
 	r := readHistory(t, 1)

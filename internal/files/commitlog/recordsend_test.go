@@ -8,6 +8,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/files/framing"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/message"
 )
@@ -90,6 +91,7 @@ func TestBlankIsFoundWithAndWithoutItsHole(t *testing.T) {
 }
 
 func TestEndOfRecordsCostsFewReadsOnce(t *testing.T) {
+	long.WithoutRace(t)
 	const size = 96 << 20
 	repeat := func(n, body int) (bodies []int) {
 		for range n {

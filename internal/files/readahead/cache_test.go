@@ -120,6 +120,7 @@ func TestConvoyOfFewQueuesTakesLittleMemory(t *testing.T) {
 }
 
 func TestExactReadsAreNotKeptForOtherQueues(t *testing.T) {
+	long.WithoutRace(t)
 	simulate(t, ssd, 512*mib, func(t *testing.T, s *simulation) {
 		s.fill(1000, 64<<10, 512*mib)
 		s.replay(t.Context(), s.readers("g"))
@@ -130,6 +131,7 @@ func TestExactReadsAreNotKeptForOtherQueues(t *testing.T) {
 }
 
 func TestSharedScanFillsThePulls(t *testing.T) {
+	long.WithoutRace(t)
 	simulate(t, ssd, 256*mib, func(t *testing.T, s *simulation) {
 		s.fill(1000, recordSize, 256*mib)
 		s.replay(t.Context(), s.readers("g"))

@@ -9,11 +9,13 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/node/workqueue"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
 // The topic "audit" has no group, and its last message is older than a backlog of jobs that workers finish.
 func TestProgressSparesATopicWithoutGroupsOnlyIfItsUserTrimsIt(t *testing.T) {
+	long.WithoutRace(t)
 	trim := func(n *node) { must(n.t, n.store.Trim(ctx, "audit", 0, 1)) }
 	expire := func(n *node) {
 		n.seconds.Add(120)

@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/node/workqueue"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -163,6 +164,7 @@ func TestProgressPushesNoJobOffTheDisk(t *testing.T) {
 }
 
 func TestProgressLeavesProducersTheRoomOfMaxBytes(t *testing.T) {
+	long.WithoutRace(t)
 	const jobs, maxBytes = 12_000, 1280 << 10 // the jobs fit
 	start := func(t *testing.T) *node {
 		n := startWithBacklog(t, filepath.Join(disktest.Tmpfs.New(t, 16), "store"), warmlog.Retention{}, jobs)
