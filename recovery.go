@@ -187,7 +187,7 @@ func (s *Store) openRepairer() *repair.Repairer {
 		Corrupt: &s.corrupt, Health: s.health, Logger: s.options.Logger,
 		WhileOpen: s.whileOpen, Alone: s.whileAlone, AppendRaw: s.inner().AppendRaw,
 		IsIndexed: s.isIndexed, Overwritten: s.forgetBytes, Found: s.reader.Distrust, Repaired: s.renewDerived,
-		SourcesOf: s.view.Sources().Having,
+		Donors: s.view.Sources().Donors,
 	})
 	return s.repairer
 }

@@ -7,8 +7,8 @@ import "github.com/warmlog/warmlog/internal/testing/planted"
 // sourceBugs let a node that is not connected count as one without a copy.
 var sourceBugs = []planted.Bug{
 	bug("absent-slave-ignored", "internal/store/sources/donors.go",
-		"if e.isAwaitedIn(&p, isRecent) {",
-		`if e.isAwaitedIn(&p, isRecent) && (e.Standing == Source || !planted("absent-slave-ignored")) {`),
+		"&& e.isAwaitedIn(&p, isRecent) {",
+		`&& e.isAwaitedIn(&p, isRecent) && (e.Standing == Source || !planted("absent-slave-ignored")) {`),
 	bug("slave-never-given-up", "internal/store/sources/table.go",
 		"if e != nil && !e.isGone() {",
 		`if e != nil && !e.isGone() && (e.Standing == Source || !planted("slave-never-given-up")) {`),

@@ -227,12 +227,18 @@ func TestMuchCorruptionHasABoundedCost(t *testing.T) {
 	var b getmessage.Batch
 	defer b.Release()
 	records, skipped := 0, 0
-	for req := (getmessage.Request{Topic: "orders", MaxMessages: messages, Verify: true}); req.Offset < messages; {
-		must(t, s.Get(t.Context(), &req, &b))
-		if len(b.Corrupt) > 1024 {
-			t.Fatalf("a batch lists %d corrupt records", len(b.Corrupt))
+	cost := allocs.InProcess(t, func() {
+		req := getmessage.Request{Topic: "orders", MaxMessages: messages, Verify: true}
+		for req.Offset < messages {
+			must(t, s.Get(t.Context(), &req, &b))
+			if len(b.Corrupt) > 1024 {
+				t.Fatalf("a batch lists %d corrupt records", len(b.Corrupt))
+			}
+			records, skipped, req.Offset = records+len(b.Records()), skipped+len(b.Corrupt), b.NextOffset
 		}
-		records, skipped, req.Offset = records+len(b.Records()), skipped+len(b.Corrupt), b.NextOffset
+	})
+	if cost.Objects > 100*messages { // a record must not cost more for each one that is listed
+		t.Errorf("%d allocations", cost.Objects)
 	}
 	listed := len(s.Corruptions())
 	must(t, s.Close())

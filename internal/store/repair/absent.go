@@ -36,11 +36,16 @@ func (r *Repairer) Unasked(off int64) (all []sources.Older) {
 	if listed, ok := r.list.At(off); ok {
 		ranges = []corrupt.Range{listed}
 	}
-	for _, listed := range ranges {
-		for _, node := range r.o.SourcesOf(listed.From) {
-			if !r.progress.hasAnswered(&node.Description, listed) && !slices.Contains(all, node) {
-				all = append(all, node)
-			}
+	if len(ranges) == 0 {
+		return nil
+	}
+	// Readers ask this for each corrupt record, also when the list is full. So the nodes are looked up only once.
+	for _, d := range r.o.Donors() {
+		isUnasked := func(listed corrupt.Range) bool {
+			return d.From <= listed.From && listed.From < d.To && !r.progress.hasAnswered(&d.Description, listed)
+		}
+		if slices.ContainsFunc(ranges, isUnasked) {
+			all = append(all, d.Older)
 		}
 	}
 	return all

@@ -62,8 +62,8 @@ type Options struct {
 	Repaired func(ctx context.Context, from, to int64) error
 	// Found is called when the log has or may have corrupt records, before readers can learn of them.
 	Found func()
-	// SourcesOf is sources.Table.Having.
-	SourcesOf func(physical int64) []sources.Older
+	// Donors is sources.Table.Donors.
+	Donors func() []sources.Donor
 }
 
 // Repairer repairs the log of one store. Its methods may be called concurrently.

@@ -3,6 +3,7 @@ package sources
 import (
 	"cmp"
 	"maps"
+	"math"
 	"slices"
 	"time"
 )
@@ -27,8 +28,14 @@ func (l *place) update(p *Present, now time.Time) {
 	}
 }
 
-// Having returns the other nodes that may have the record at a physical offset, and for which its readers wait.
-func (t *Table) Having(physical int64) (all []Older) {
+// Donor is another node that may have the records between two physical offsets, and for which their readers wait.
+type Donor struct {
+	Older
+	From, To int64
+}
+
+// Donors returns all such nodes.
+func (t *Table) Donors() (all []Donor) {
 	p := t.present()
 	if p.IsUnreplicated {
 		return nil
@@ -38,18 +45,18 @@ func (t *Table) Having(physical int64) (all []Older) {
 	t.place.update(&p, time.Now())
 	isRecent := time.Since(t.place.since) <= forgetAfter
 	for _, name := range slices.Sorted(maps.Keys(t.nodes)) {
-		e := t.nodes[name]
-		if end := e.endIn(&p); e.Start > physical || end > 0 && physical >= end || t.isSelfLocked(e) {
-			continue
-		}
-		if e.isAwaitedIn(&p, isRecent) {
-			all = append(all, t.olderLocked(e, &p))
+		if e := t.nodes[name]; !t.isSelfLocked(e) && e.isAwaitedIn(&p, isRecent) {
+			d := Donor{t.olderLocked(e, &p), e.Start, math.MaxInt64}
+			if end := e.endIn(&p); end > 0 {
+				d.To = end
+			}
+			all = append(all, d)
 		}
 	}
 	// Replication saves a new slave before that confirms a record. The table is saved later, and its file can be lost.
 	for _, name := range p.Remembered {
 		if t.nodes[name] == nil && isRecent {
-			all = append(all, Older{Description: Description{Name: name}})
+			all = append(all, Donor{Older{Description: Description{Name: name}}, 0, math.MaxInt64})
 		}
 	}
 	return all
