@@ -169,7 +169,7 @@ func TestTruncationRewindsQueuesAndReaders(t *testing.T) {
 	p.CheckBounds(t, 0, 0, 4)
 }
 
-// The backlog cache goes back in that call. With the former offset it would pass over a log that is not written yet.
+// The report moves the backlog cache back. If the offset were still high, the cache would skip the new records.
 func TestOffsetFallsBeforeATruncationIsReported(t *testing.T) {
 	p := enginetest.NewParts(t)
 	cut := p.Dispatch(t, 0, 5)[2].Offset

@@ -80,7 +80,7 @@ type Options struct {
 	// Role returns the present role of the store.
 	Role func() getmessage.Role
 	// Truncated is called when the physical offsets from one on can be used again. The store drops its copies of them.
-	// Offset is no longer above them then, so whoever continues there waits for the new records.
+	// [Dispatcher.Offset] has already fallen, so the backlog cache waits for the new records instead of skipping them.
 	Truncated func(from int64)
 	// Deleted, if not nil, gets the tombstones of each deletion record that readers of a writable store now see, except
 	// during the replay. It is called with locks held.

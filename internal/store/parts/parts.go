@@ -81,7 +81,7 @@ type Parts struct {
 
 	// Router is nil unless the store belongs to a node or broker, which sets it before users get the store.
 	Router Router
-	// Node is nil unless the store belongs to a node of package node, which sets it at the same time.
+	// Node is nil unless the store belongs to a node of package node, which sets it before users get the store.
 	Node Node
 }
 

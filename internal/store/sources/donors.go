@@ -34,7 +34,7 @@ type Donor struct {
 	From, To int64
 }
 
-// Donors returns all such nodes.
+// Donors returns the nodes for which the reader of a corrupt record may have to wait.
 func (t *Table) Donors() (all []Donor) {
 	p := t.present()
 	if p.IsUnreplicated {
