@@ -122,7 +122,7 @@ func TestLogIsInDoubtIfRecoveryEndsItAtACorruptRecord(t *testing.T) {
 func TestUncleanStopOfFormat1WithGuestsLeavesTheLogOpen(t *testing.T) {
 	t.Parallel()
 	store := openEmpty(t)
-	file := layout.Sealed{Path: layout.Store(store.Dir()).Replication(), Name: "state"}
+	file := layout.Store(store.Dir()).ReplicationFile(nil)
 	storetest.Must(t, file.Write(json.RawMessage(`{"epochs":[{"number":1,"start":0,"id":"8f7f"}],"guests":true}`)))
 	state, err := openState(store)
 	storetest.Must(t, err)

@@ -222,7 +222,7 @@ func TestCloseRecordsOnlyASyncedLogAsClosed(t *testing.T) {
 // savedState returns the state of replication as the next start would read it.
 func (m *machine) savedState() (s core.State) {
 	m.g.t.Helper()
-	must(m.g.t, layout.Sealed{Path: layout.Store(m.dir).Replication(), Name: "state"}.Read(&s))
+	must(m.g.t, layout.Store(m.dir).ReplicationFile(nil).Read(&s))
 	return s
 }
 

@@ -29,7 +29,7 @@ func stateFieldsOf(t *testing.T, dir string) (state stateFields) {
 }
 
 func sealedState(dir string) layout.Sealed {
-	return layout.Sealed{Path: layout.Store(dir).Replication(), Name: "state"}
+	return layout.Store(dir).ReplicationFile(nil)
 }
 
 func (s stateFields) text(t *testing.T, field string) (text string) {

@@ -83,7 +83,7 @@ func TestUncleanStopOfFormat1MakesMasterWait(t *testing.T) {
 		first := startNode(t, store, Options{})
 		_, err := store.Append(t.Context(), storetest.Message("orders", 0, 0, 100))
 		storetest.Must(t, errors.Join(err, first.Close()))
-		file := layout.Sealed{Path: layout.Store(store.Dir()).Replication(), Name: "state"}
+		file := layout.Store(store.Dir()).ReplicationFile(nil)
 		old := `{"epochs":[{"number":1,"start":0,"id":"8f7f"}],"members":` + members + `,"compared":0}`
 		storetest.Must(t, file.Write(json.RawMessage(old)))
 

@@ -31,7 +31,7 @@ var errReplicationState = kinds.New("bad-replication", "the state of replication
 
 // readReplication returns the saved state of replication, which is empty if no node has used the store.
 func readReplication(dir string) (state replicationState, err error) {
-	file := layout.Sealed{Path: layout.Store(dir).Replication(), Name: "state", Kind: errReplicationState}
+	file := layout.Store(dir).ReplicationFile(errReplicationState)
 	if err := file.Read(&state); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return state, err
 	}

@@ -356,7 +356,7 @@ func (p *process) die(isPowerCut bool) {
 // the start that the state of replication names.
 func (m *machine) reboot() {
 	defer m.syncAll()
-	file := layout.Sealed{Path: layout.Store(m.dir).Replication(), Name: "state"}
+	file := layout.Store(m.dir).ReplicationFile(nil)
 	var state map[string]json.RawMessage
 	if file.Read(&state) != nil || state == nil {
 		return

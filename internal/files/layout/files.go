@@ -111,6 +111,8 @@ type Sealed struct {
 	Path string
 	Name string
 	Kind error // is wrapped by the error of a corrupt file
+	// Version is the version that is written, and Newest the highest one that is read; 0: 1. All have one layout.
+	Version, Newest int
 }
 
 const (
@@ -126,10 +128,10 @@ func (f Sealed) Read(v any) error {
 	if err != nil {
 		return err
 	}
-	if err := CheckJSONVersion(f.Path, b, sealedVersion); err != nil {
+	if err := CheckJSONVersion(f.Path, b, max(f.Newest, sealedVersion)); err != nil {
 		return err
 	}
-	return f.decode(b, sealedVersion, v)
+	return f.decode(b, max(jsonVersion(b), sealedVersion), v)
 }
 
 func (f Sealed) decode(b []byte, wantVersion int, v any) error {
@@ -171,7 +173,7 @@ func (f Sealed) encode(v any) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return f.seal(raw, sealedVersion), nil
+	return f.seal(raw, max(f.Version, sealedVersion)), nil
 }
 
 func (f Sealed) seal(raw []byte, version int) []byte {

@@ -26,13 +26,30 @@ func (e *NewerError) Unwrap() error { return ErrUnsupported }
 // CheckJSONVersion returns a [NewerError] if a JSON object has a field "version" above the known one. The caller
 // reports other faults when it decodes the object.
 func CheckJSONVersion(name string, object []byte, known int) error {
+	if version := jsonVersion(object); version > known {
+		return &NewerError{Name: name, Version: version, Known: known}
+	}
+	return nil
+}
+
+// jsonVersion returns the field "version" of a JSON object, or 0.
+func jsonVersion(object []byte) int {
 	var head struct {
 		Version int `json:"version"`
 	}
-	if json.Unmarshal(object, &head) == nil && head.Version > known {
-		return &NewerError{Name: name, Version: head.Version, Known: known}
+	if json.Unmarshal(object, &head) != nil {
+		return 0
 	}
-	return nil
+	return head.Version
+}
+
+// BoundVersion is the version of [Store.ReplicationFile] once the group may confirm records by majority. Release 0.7
+// refuses the store then, because its elections would lose such records.
+const BoundVersion = 2
+
+// ReplicationFile returns the file with the state of replication. Its errors for corruption wrap kind.
+func (s Store) ReplicationFile(kind error) Sealed {
+	return Sealed{Path: s.Replication(), Name: "state", Kind: kind, Newest: BoundVersion}
 }
 
 // CheckVersions returns a [NewerError] if a later release has written one of the small files of a store. It changes
@@ -44,7 +61,7 @@ func CheckVersions(s Store) error {
 	for _, file := range []struct {
 		path  string
 		known int
-	}{{s.Deleted(), amendableVersion}, {s.Replication(), sealedVersion}, {s.Clock(), sealedVersion}} {
+	}{{s.Deleted(), amendableVersion}, {s.Replication(), BoundVersion}, {s.Clock(), sealedVersion}} {
 		text, _ := Sealed{Path: file.path}.readFile()
 		if err := CheckJSONVersion(file.path, text, file.known); err != nil {
 			return err

@@ -25,7 +25,7 @@ func readEpochs(s layout.Store, end int64) json.RawMessage {
 		Epochs json.RawMessage `json:"epochs"`
 	}
 	var list []json.RawMessage
-	err := layout.Sealed{Path: s.Replication(), Name: "state", Kind: errMarker}.Read(&state)
+	err := s.ReplicationFile(errMarker).Read(&state)
 	if err == nil && json.Unmarshal(state.Epochs, &list) == nil && len(list) > 0 {
 		return state.Epochs
 	}
