@@ -39,9 +39,9 @@ func TestNoAppendReturnsAboveTheHighWatermark(t *testing.T) {
 		waitfor.True(t, "the first step", func() bool { return len(m.showing) > 0 })
 		check()
 	}
-	alone := core.Quorum{Acks: 1, Elected: true, Members: 1, Live: 1}
+	alone := core.Quorum{Acks: 1, Elected: true, Members: 1, Live: 1, Sets: []core.Set{{}}}
 	joined := alone
-	joined.Needed = []core.Member{{ID: "slave", Name: "slave"}}
+	joined.Sets = []core.Set{{Slaves: []core.Member{{ID: "slave", Name: "slave"}}}}
 
 	m.require(joined)
 	write()
@@ -61,7 +61,7 @@ func TestNoAppendReturnsAboveTheHighWatermark(t *testing.T) {
 
 // The confirmation arrives between the first look of an append and its entry into the list.
 func TestAppendMissesNoConfirmation(t *testing.T) {
-	ws := newWaiters(time.Hour)
+	ws := newWaiters(time.Hour, false)
 	defer ws.close()
 	w := &waiter{end: 100, result: make(chan error, 1)}
 	ws.confirm(w.end)

@@ -90,8 +90,8 @@ type (
 		Epoch, Revision int64
 		Replace         bool
 	}
-	// Renew extends the lease, within a time. With Probe the driver first writes to the disk, so that the lease of a
-	// leader whose disk hangs expires.
+	// Renew extends the lease, within a time. With Probe the driver waits if the disk hangs, so that the lease of such
+	// a leader expires.
 	Renew struct {
 		action
 		Lease  Lease

@@ -13,7 +13,7 @@ func (j Joining) apply(c *Core) {
 	c.hear(r)
 	err := errors.New("this node has changed its role")
 	if c.lead != nil && c.lead.next == nil {
-		if err = c.admitReturn(r.Member); err == nil {
+		if err = cmp.Or(c.state.Admit(r.Majority), c.admitReturn(r.Member)); err == nil {
 			err = c.admitReset(r)
 		}
 		if err == nil {
@@ -124,7 +124,8 @@ func (c *Core) retake(other Member, why string) {
 	c.notice(slog.LevelWarn, why, slog.String("slave", other.Name))
 	a := &attempt{grant: byConfiguration, since: c.now, fenced: true, resumes: true, began: c.now}
 	if c.config.Elected {
-		a.grant, a.members = byLease, c.lead.possibleMembers()
+		a.grant, a.members, a.lastTerm = byLease, c.lead.possibleMembers(), c.state.Term.Number
+		a.sets = withSet(c.lead.possible, c.lead.stored)
 		a.distrusts, a.inherited = c.lead.inherited, c.lead.inherited
 	}
 	a.again = true

@@ -107,7 +107,8 @@ func TestClosedMemberLeadsOnceTheOthersWereAsked(t *testing.T) {
 }
 
 func TestMemberInDoubtSurveysAllNodes(t *testing.T) {
-	r := formerLeader(t, "some", "a b c").forget().answer(reportOf("b", Follower, "2a"))
+	r := formerLeader(t, "some", "a b c d").forget()
+	r.answer(reportOf("b", Follower, "2a"), reportOf("d", Follower, "2a"))
 	r.wait(patience).expect("").miss("c").expect("acquire")
 }
 

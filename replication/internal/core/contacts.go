@@ -129,6 +129,7 @@ func (a Answered) apply(c *Core) {
 	if k := c.contactAt(a.Address); k != nil && a.Survey == c.survey {
 		k.asking = false
 		c.record(k, &a)
+		c.checkRefusal(k)
 		// A slave that has moved sends only one hello, maybe while its former address was still being asked.
 		i := slices.IndexFunc(c.met, func(i identity) bool { return k.is(i.Member) })
 		if i >= 0 && a.Err != nil && c.attempt != nil {

@@ -63,11 +63,12 @@ func TestCopiesReportALossUnlessOneCoversTheLastTerm(t *testing.T) {
 		reports bool
 	}{
 		"b has led last":                  {1, hasLed, false},
-		"b has taken the lease last":      {2, func(b *Report) { b.Covered = 2 }, false},
-		"b has taken it since then":       {2, func(b *Report) { hasLed(b); b.FirstEpoch = 1 }, false},
+		"b has then taken the lease":      {3, func(b *Report) { hasLed(b); b.Unused = Terms{1, 3} }, false},
+		"… after another node":            {3, func(b *Report) { hasLed(b); b.Unused = Terms{2, 3} }, true},
+		"b has taken it since the copy":   {2, func(b *Report) { hasLed(b); b.FirstEpoch = 1 }, false},
 		"a later term has followed":       {2, hasLed, true},
 		"no store was closed":             {1, func(*Report) {}, true},
-		"another node has got the term":   {1, func(b *Report) { b.Covered = 1 }, true},
+		"another node has got the term":   {1, func(b *Report) { b.Unused = Terms{0, 1} }, true},
 		"b has begun to copy another log": {2, func(b *Report) { b.Covered, b.Behind = 2, true }, true},
 	} {
 		b, s := reportOf("b", Follower, "1m"), copiedState()
@@ -78,9 +79,10 @@ func TestCopiesReportALossUnlessOneCoversTheLastTerm(t *testing.T) {
 	}
 }
 
-func TestCloseCoversTheTermThatMayHaveBeenGranted(t *testing.T) {
-	covered := func(events ...Event) int64 { return newAcquirer(t).step(events...).step(Closed{}).disk.Covered }
-	check(t, "without an answer", covered(Acquired{Err: errTest}), 2)
-	check(t, "after a refusal", covered(Acquired{Err: ErrLeaseTaken}), 0)
-	check(t, "after another election", covered(Acquired{Err: errTest}, watched(3, 2, "b", "a b")), 0)
+func TestCloseRecordsTheTermThatMayHaveBeenGranted(t *testing.T) {
+	unused := func(events ...Event) Terms { return newAcquirer(t).step(events...).step(Closed{}).disk.Unused }
+	check(t, "without an answer", unused(Acquired{Err: errTest}), Terms{1, 2})
+	check(t, "after a refusal", unused(Acquired{Err: ErrLeaseTaken}), Terms{})
+	check(t, "after another election", unused(Acquired{Err: errTest}, watched(3, 2, "b", "a b")), Terms{})
+	check(t, "after it has led", newLeader(t).step(Closed{}).disk.Unused, Terms{})
 }

@@ -24,6 +24,8 @@ type Config struct {
 	Replicas []string
 	// LeaseDropsAddresses is set if a copy of the lease names no address of its original: see copies.go.
 	LeaseDropsAddresses bool
+	// Unaware makes the node confirm and elect like release 0.7, so that package sim can try upgrades.
+	Unaware bool
 
 	Acks        int
 	DefaultAcks bool // the options name no number, and Acks is 0: see defaults.go
@@ -100,7 +102,7 @@ func (c *Core) Step(now Time, e Event) []Action {
 // Interval returns the longest time until the next Observed, or 0 if the node waits for other events only.
 func (c *Core) Interval() Time {
 	switch {
-	case c.lead != nil && c.lead.awaitsSlaves():
+	case c.AwaitsSlaves():
 		return 5 * time.Millisecond
 	case c.attempt != nil || c.leaving != nil || c.removal != nil || c.config.Elected || c.link.behind,
 		c.lead != nil && c.state.Policy.Restore > 0:
@@ -110,6 +112,10 @@ func (c *Core) Interval() Time {
 	}
 	return 0
 }
+
+// AwaitsSlaves reports whether the next step depends on acknowledgements. A driver that delivers an Observed after each
+// of them saves the wait for the Interval.
+func (c *Core) AwaitsSlaves() bool { return c.lead != nil && c.lead.awaitsSlaves() }
 
 func (c *Core) do(a Action) { c.actions = append(c.actions, a) }
 
@@ -240,7 +246,10 @@ func (f Failed) apply(c *Core) {
 
 func (Closed) apply(c *Core) {
 	if c.state.Doubt == "" {
-		c.state.Boot, c.state.Covered = "", max(c.state.Covered, c.election.requested)
+		c.state.Boot = ""
+		if c.election.requested.Last > c.state.Led.Number {
+			c.state.Unused = c.election.requested
+		}
 		c.save()
 	}
 }

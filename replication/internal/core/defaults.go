@@ -15,8 +15,8 @@ import (
 // SetAcks, and it gives way to one in the options of a leader.
 //
 // An elected leader raises the number within its epoch, and keeps the connections of its slaves. That is safe because
-// records wait for the whole in-sync set anyway, and no election relies on the number. The slaves only have to learn
-// it for the time after a fail-over, so the leader sends them its report.
+// an election relies on the size of the in-sync set, and not on the number. The slaves only have to learn it for the
+// time after a fail-over, so the leader sends them its report.
 
 // Source tells where the number of slaves in a [Policy] is from.
 type Source uint8

@@ -1,6 +1,9 @@
 package core
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 // unnamed is the policy of a group that has only had the default.
 func unnamed(acks int) Policy { return Policy{Acks: acks, Source: FromDefault} }
@@ -65,7 +68,14 @@ func leaderOver(t *testing.T, config Config, p Policy, slaves string) *rig {
 	w, set := welcome("1m"), "a "+slaves
 	w.Policy, config.Elected = p, true
 	r := newRig(t, config, slaveState()).step(watched(1, 1, "m", set), w, watched(2, 1, "", set))
-	return r.grant(2).miss(slaves).connect(slaves, 100, 100, 100, 100).forget()
+	for _, name := range strings.Fields(slaves) {
+		r.answer(reportOf(name, Follower, "1m"))
+	}
+	r.grant(2)
+	for _, name := range strings.Fields(slaves) {
+		r.answer(reportOf(name, Follower, "2a"))
+	}
+	return r.connect(slaves, 100, 100, 100, 100).forget()
 }
 
 func TestDefaultOfAnElectedLeader(t *testing.T) {

@@ -34,6 +34,30 @@
 // A master that restarts keeps its term. In static mode it also keeps asking the known nodes that do not follow it. So
 // two masters that reach each other become one, and the later term wins.
 //
+// # Why a majority is enough
+//
+// With a lease, an in-sync set of n members has s = (n−1)/2 spare ones, rounded down. Each leader keeps this invariant:
+// in each set that the lease has or may have, at most s members have never stored a given confirmed record.
+//
+//   - A new record is confirmed only when the leader and all but s members of each such set have it: see [Quorum]. A
+//     set counts from before the leader sends it to the lease, until the lease has answered that it has a later one.
+//   - A new set is sent only when all but s of its members have the log up to where it ended when records began to need
+//     that set: see haveJoined. The leader's log has the records of earlier terms, by the next paragraph.
+//
+// A candidate gets its term together with the set that is in force. It needs s+1 members that have saved that term, and
+// that still have all they have stored: see setEvidence. Two things follow:
+//
+//   - An earlier leader confirms no further record, because more than s members no longer acknowledge any. For the same
+//     reason it gets no [Quorum.Unreplaced] after the new epoch has begun.
+//   - Each confirmed record is on one of those s+1 members. The candidate copies the best of their logs, which is the
+//     one that has reached the latest epoch, and then the longest. That log has the record: either it is from the same
+//     epoch and no shorter, or from a later one, whose leader began with the record. A leader confirms an inherited
+//     record only together with the start of its own epoch, so no log of an epoch in between can outrank it.
+//
+// The leader of the last term can take the place of the s+1 members, because it has stored each record itself. No step
+// depends on a timer. The lease and the promises only keep a replaced leader from accepting messages that it cannot
+// confirm. majority.go keeps the spare members at 0 while a node may run release 0.7, whose election asks only one.
+//
 // # The nodes of a group
 //
 // A take-over must count each other node once. identity.go tells a node that has a new name from a copy of its store,

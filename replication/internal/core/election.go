@@ -19,8 +19,8 @@ type election struct {
 	advertise, pause Time
 	// registered is the address of the last holder that has taken or renewed the lease since a copy first read it.
 	registered string
-	// requested is the last term that the node has asked for with all confirmed records, unless another node got it.
-	requested int64
+	// requested are the last terms that the node has asked for, unless another node has got one.
+	requested Terms
 
 	acquiring, releasing, renewing, storing bool // the request is running
 
@@ -89,7 +89,7 @@ func (c *Core) checkOwnLease() {
 	case e.cluster.Epoch != e.lease.Epoch || e.cluster.Leader == nil:
 		e.renewal = min(e.renewal, c.now)
 	case l != nil && l.possible == nil && !sameSet(e.cluster.InSync, l.stored):
-		l.possible = e.cluster.InSync
+		l.possible = [][]Member{e.cluster.InSync}
 		c.require()
 	}
 }
@@ -97,7 +97,7 @@ func (c *Core) checkOwnLease() {
 // followElected makes the node a follower of the other node that has the lease.
 func (c *Core) followElected() {
 	e := &c.election
-	e.former, e.problem, e.unrelieved, e.requested = *e.cluster.Leader, nil, false, 0
+	e.former, e.problem, e.unrelieved, e.requested = *e.cluster.Leader, nil, false, Terms{}
 	c.stepDown(fmt.Errorf("%w: the cluster has elected another leader", ErrLeaseTaken))
 	c.finishHandOver(nil)
 	if address := c.addressOf(e.former); c.resume == 0 && (c.role != Follower || c.link.address != address) {
@@ -166,7 +166,7 @@ func (c *Core) startElection(replaces bool) {
 	c.election.seeking = cmp.Or(c.election.seeking, c.now)
 	c.attempt = &attempt{
 		grant: byLease, since: c.election.seeking, began: c.now,
-		members: cluster.InSync, replaces: replaces,
+		members: cluster.InSync, lastTerm: cluster.Epoch, replaces: replaces,
 		distrusts: c.isLeaseBehind() || cluster.Inherited, inherited: cluster.Inherited,
 	}
 	c.listContacts(c.located(cluster.InSync))
@@ -228,7 +228,7 @@ func (c *Core) forceElection(force bool) {
 	default:
 		c.attempt = &attempt{
 			grant: byLease, forced: true, since: c.now,
-			members: e.cluster.InSync, replaces: true, inherited: e.cluster.Inherited,
+			members: e.cluster.InSync, lastTerm: e.cluster.Epoch, replaces: true, inherited: e.cluster.Inherited,
 		}
 		c.surveyAnew(c.located(e.cluster.InSync))
 	}
@@ -250,10 +250,11 @@ func (c *Core) acquire() {
 		return
 	}
 	e.acquiring = true
-	a.members = e.cluster.InSync
-	if c.evidence != Doubtful && a.obstacle == none && !a.replaces && !a.distrusts {
-		e.requested = max(e.cluster.Epoch, c.highestNumber()) + 1
+	a.members, a.lastTerm = e.cluster.InSync, e.cluster.Epoch
+	if e.requested.Last != e.cluster.Epoch {
+		e.requested.After = e.cluster.Epoch
 	}
+	e.requested.Last = max(e.cluster.Epoch, c.highestNumber()) + 1
 	c.do(Acquire{Member: c.self(), Epoch: c.highestNumber(), Revision: e.cluster.Revision, Replace: a.replaces})
 }
 
@@ -265,7 +266,7 @@ func (r Acquired) apply(c *Core) {
 			c.noteProblem(slog.LevelInfo, r.Err)
 		}
 		if errors.Is(r.Err, ErrLeaseTaken) || errors.Is(r.Err, ErrNotInSync) { // else it may have taken effect
-			e.requested = 0
+			e.requested = Terms{}
 		}
 		if c.promoting {
 			c.abandon(r.Err)

@@ -28,8 +28,8 @@ func (r *rig) grant(epoch int64) *rig {
 
 // newLeader returns the leader of the term 2a. Its in-sync set is a, b and c, and all have 100 bytes.
 func newLeader(t *testing.T) *rig {
-	r := newMember(t, "a b c").step(watched(2, 1, "", "a b c")).expect("ask b, ask c, acquire")
-	r.answer(reportOf("b", Follower, "1m"), reportOf("c", Follower, "1m"))
+	r := newMember(t, "a b c").step(watched(2, 1, "", "a b c")).expect("ask b, ask c")
+	r.answer(reportOf("b", Follower, "1m")).expect("acquire").answer(reportOf("c", Follower, "1m"))
 	r.grant(2).expect("stand, save, ask b, ask c")
 	r.answer(reportOf("b", Follower, "2a")).expect("")
 	r.answer(reportOf("c", Follower, "2a")).expect("save, require, serve, save")
@@ -72,7 +72,7 @@ func TestWhoAsksForTheLease(t *testing.T) {
 			check(t, name+", the revision", acquire.Revision, 7)
 			check(t, name+", the epoch", acquire.Epoch, row.state.Term.Number)
 			r.grant(3).wait(time.Second)
-			check(t, name+" leads alone", r.disk.Elected && len(r.quorum.Needed) == 0, true)
+			check(t, name+" leads alone", r.disk.Elected && needed(r.quorum) == "", true)
 		}
 	}
 }
@@ -103,8 +103,8 @@ func TestElectionEndsWhenItsGroundsChange(t *testing.T) {
 	b := reportOf("b", Follower, "1m")
 	surveying().step(watched(2, 2, "", "c")).answer(b).expect("")
 	surveying().step(watched(2, 1, "", "")).answer(b).expect("")
-	r := surveying().step(watched(2, 1, "", "a b c")).answer(b).expect("acquire")
-	check(t, "the set of the take-over", namesOf(r.attempt.members), "abc")
+	r := surveying().step(watched(2, 1, "", "b a")).answer(b).expect("acquire")
+	check(t, "the set of the take-over", namesOf(r.attempt.members), "ba")
 	r.grant(2).miss("b").wait(2 * retryInterval)
 	check(t, "the lease of a failed proof is released", r.last["release"] != nil && r.role == Follower, true)
 }
@@ -169,7 +169,7 @@ func TestLeaderStopsBeforeItGivesUpTheLease(t *testing.T) {
 func TestRecordsWaitForEachSetThatTheLeaseMayHave(t *testing.T) {
 	needed := func(r *rig, what, want string) {
 		t.Helper()
-		check(t, what, namesOf(r.quorum.Needed), want)
+		check(t, what, needed(r.quorum), want)
 	}
 	r := newLeader(t).pass(deadAfter-1, "b").expect("")
 	r.pass(1, "b").expect("require, store ab")
@@ -213,7 +213,7 @@ func TestSetKeepsItsMinimum(t *testing.T) {
 	r = newLeader(t)
 	r.log.Slaves[1].ID = "new"
 	r.step().expect("require, store abc")
-	check(t, "the old and the new store of a node are needed", namesOf(r.quorum.Needed), "bcc")
+	check(t, "the old and the new store of a node are needed", needed(r.quorum), "bcc")
 
 	r = newLeader(t)
 	clone := Member{ID: "idb", Name: "x", Address: "x"}

@@ -15,6 +15,7 @@ type Observed struct {
 	Min, End, Whole, Visible int64
 	Full                     bool  // the store refuses producers
 	Failed                   error // the store refuses all changes
+	Buffered                 bool  // the store has accepted records that will follow End
 
 	// Linked is set while a follower has a connection on which it was welcomed. It has promised that leader not to
 	// begin an epoch before Promised.
@@ -29,6 +30,10 @@ type Slave struct {
 	Held int64 // physical offset up to which it has acknowledged the log; -1: unknown
 	// Since is when it connected, Heard when it sent something last, and Promised the end of its promise.
 	Since, Heard, Promised Time
+	// Echo is when the leader has sent the last frame that the slave has answered.
+	Echo Time
+	// Majority is that of its hello, or Bound if its welcome had that mark.
+	Majority Majority
 }
 
 // Events from other nodes.
@@ -50,6 +55,7 @@ type (
 		Policy          Policy
 		Removals        Removals
 		Flush           bool // acknowledgements count once the records are on disk
+		Bound           bool // see State.Bound
 	}
 	// Listed has the addresses of the slaves of the group, by name, as a leader has shared them.
 	Listed struct{ Slaves map[string]string }

@@ -29,7 +29,7 @@ type promise struct {
 	to    string // the name of that leader
 	term  Term
 	until Time // for a promise from before the start; Observed has the others
-	void  bool // the leader has stepped down
+	void  bool // the leader has stepped down, or its process has ended
 }
 
 func (c *Core) isBoundByPromise() bool {
@@ -46,6 +46,14 @@ func (c *Core) checkPromise(r *Report) {
 	p.void = r.Term.After(p.term) || r.Term == p.term && r.Role == Follower
 	if p.void && c.now < p.until && !r.Leaving { // after a restart of both, the last leader has the best log
 		c.election.abstain(c.now + hesitation)
+	}
+}
+
+// checkRefusal ends the promise of a candidate if the machine of its leader refuses connections. A firewall can do that
+// for a leader that runs. Then two nodes accept messages for a moment, and fencing lets only one of them confirm any.
+func (c *Core) checkRefusal(k *contact) {
+	if p := &c.link.promise; c.attempt != nil && k.name == p.to && errors.Is(k.err, ErrDown) && !c.seen.Linked {
+		p.void = true
 	}
 }
 
@@ -177,7 +185,8 @@ func (c *Core) join(w *Welcomed, visible int64) {
 	}
 	s.Policy = c.learnAcks(w)
 	s.Policy.Shown = max(w.Policy.Shown, visible)
-	s.FirstEpoch, c.election.requested = 0, 0
+	s.FirstEpoch, c.election.requested = 0, Terms{}
+	s.Bound = s.Bound || w.Bound
 	s.Incomplete = 0 // the end of another log does not count any more
 	if s.Master != "" {
 		s.Master = w.Address

@@ -68,7 +68,8 @@ func (c *Core) advanceHandOver() {
 		if e.handedOver {
 			limit = maxHandOverWait
 		}
-		if c.seen.Visible >= c.seen.End || !l.open || c.now-h.since >= limit {
+		isConfirmed := c.seen.Visible >= c.seen.End && !c.seen.Buffered
+		if isConfirmed || !l.open || c.now-h.since >= limit {
 			c.resign(nil)
 			e.abstain(c.now + 2*hesitation)
 		}

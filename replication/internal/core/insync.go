@@ -8,13 +8,13 @@ import (
 
 // inSyncSet is what an elected leader knows about its followers.
 //
-// Each member of the set in the lease has all confirmed records, and may be elected. A member that does not keep up
-// leaves it only if enough others remain to confirm records. Otherwise nothing is confirmed without it, so it stays
-// eligible, like the eligible leader replicas of Kafka's KIP-966.
+// Each confirmed record is on a majority of the set in the lease, and each member may be elected. A member that does
+// not keep up leaves it only if enough others remain to confirm records. Otherwise nothing is confirmed without it, so
+// it stays eligible, like the eligible leader replicas of Kafka's KIP-966.
 type inSyncSet struct {
 	stored []Member // as the lease has confirmed it last
-	// possible are the members of further sets that the lease may have, because an answer is missing.
-	possible []Member
+	// possible are further sets that the lease may have, because an answer is missing.
+	possible [][]Member
 	change   *setChange
 	retry    Time // no change begins before
 	failed   bool // the last change has failed
@@ -23,13 +23,14 @@ type inSyncSet struct {
 	// inherited is set until this leader has replaced an inherited set, whose members may lack confirmed records.
 	inherited bool
 
+	bound    []Member // the members and slaves that are known to be bound: see majority.go
 	progress []progress
 	samples  []sample // of the last DeadAfter, and one before
 	compared Time     // see findStragglers
 }
 
-// setChange is a new set. Acknowledgements wait for its joining members from the start. It is sent to the lease when
-// they also have the log up to mark, which was confirmed without them.
+// setChange is a new set. Records need it from the start. It is sent to the lease when it also has the log up to mark,
+// which was confirmed without it.
 type setChange struct {
 	members []Member
 	since   Time
@@ -99,17 +100,22 @@ func (s *inSyncSet) forgetOthers(slaves map[string]string) {
 }
 
 // possibleMembers returns the members of all sets that the lease may have.
-func (s *inSyncSet) possibleMembers() []Member { return union(s.stored, s.possible) }
-
-// union returns the members of two sets.
-func union(one, other []Member) []Member {
-	all := slices.Clip(one)
-	for _, m := range other {
+func (s *inSyncSet) possibleMembers() []Member {
+	all := slices.Clip(s.stored)
+	for _, m := range slices.Concat(s.possible...) {
 		if !slices.ContainsFunc(all, m.is) {
 			all = append(all, m)
 		}
 	}
 	return all
+}
+
+// withSet returns a list of sets that also has a further one.
+func withSet(sets [][]Member, set []Member) [][]Member {
+	if slices.ContainsFunc(sets, func(other []Member) bool { return sameSet(set, other) }) {
+		return sets
+	}
+	return append(slices.Clip(sets), set)
 }
 
 // beginInSyncSet gives the members time to connect to a new leader, unless the take-over has found them dead or
@@ -122,10 +128,10 @@ func (c *Core) beginInSyncSet() {
 	}
 	l.inherited = a.inherited && !a.replaces
 	if a.again || l.inherited { // so the leader stores a set, even an equal one
-		l.possible = a.members
+		l.possible = withSet(a.sets, a.members)
 	}
 	for _, m := range l.stored {
-		_, answered := c.evidenceOf(m)
+		_, answered := c.witnessOf(m)
 		k := c.contactAt(m.Address)
 		if slices.ContainsFunc(a.leavers, m.is) {
 			continue
@@ -139,14 +145,18 @@ func (c *Core) beginInSyncSet() {
 
 func (c *Core) electedQuorum() Quorum {
 	l := c.lead
-	needed := l.possibleMembers()
+	q := Quorum{
+		Elected: true, Members: len(l.stored) - 1, Live: l.live,
+		Until: c.election.lease.Until, Promise: c.election.promise,
+	}
+	sets := append([][]Member{l.stored}, l.possible...)
 	if l.change != nil {
-		needed = union(needed, l.change.members)
+		sets = withSet(sets, l.change.members)
 	}
-	return Quorum{
-		Elected: true, Needed: slices.DeleteFunc(slices.Clone(needed), c.self().is),
-		Members: len(l.stored) - 1, Live: l.live, Until: c.election.lease.Until, Promise: c.election.promise,
+	for _, members := range sets {
+		q.Sets = append(q.Sets, c.setOf(members))
 	}
+	return q
 }
 
 // isMemberOrSlave reports whether a node is in the set of this leader, or is connected and so may be about to join it.
@@ -206,6 +216,7 @@ func (c *Core) wantedSet() []Member {
 		lag := c.now - l.caughtUp(s.Member)
 		stays := lag < deadAfter && slices.ContainsFunc(l.stored, s.is)
 		joins := lag <= deadAfter/3 && s.Held >= 0 && c.seen.End-s.Held <= joinDistance && s.Address != ""
+		joins = joins && (!c.state.Bound || c.isBound(s.Member))
 		if (stays || joins) && !slices.ContainsFunc(want, func(m Member) bool { return m.ID == s.ID }) {
 			want = append(want, s.Member)
 			if c.now-s.Heard <= deadAfter/2 {
@@ -263,7 +274,7 @@ func (c *Core) changeSet(want []Member) bool {
 	case c.haveJoined(change) && !c.election.storing && c.mayDropStragglers(change):
 		c.beginProbations(change)
 		change.sent, c.election.storing = true, true
-		l.possible = union(l.possible, change.members)
+		l.possible = withSet(l.possible, change.members)
 		c.do(Store{Lease: c.election.lease, Members: change.members})
 		return false
 	case c.now-change.since < c.config.DeadAfter/2:
@@ -279,15 +290,23 @@ func (c *Core) changeSet(want []Member) bool {
 	return true
 }
 
-// haveJoined reports whether the new members of a set have all records that were confirmed without them.
+// haveJoined reports whether a new set has the records that were confirmed without it. Its new members must have all
+// of them. Of the others, only as many may lack one as it has spare members, and a smaller set has fewer.
 func (c *Core) haveJoined(change *setChange) bool {
 	if change.mark < 0 {
 		change.mark = c.seen.End
 	}
-	return !slices.ContainsFunc(change.members, func(m Member) bool {
-		isNew := c.lead.inherited || !slices.ContainsFunc(c.lead.stored, m.is)
-		return isNew && !c.holds(m, change.mark)
-	})
+	lacking := 0
+	for _, m := range change.members {
+		if c.holds(m, change.mark) {
+			continue
+		}
+		if isNew := c.lead.inherited || !slices.ContainsFunc(c.lead.stored, m.is); isNew {
+			return false
+		}
+		lacking++
+	}
+	return lacking <= c.maxSpare(change.members) || !c.state.Bound
 }
 
 // holds reports whether a node has the log up to a physical offset.

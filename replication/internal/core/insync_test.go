@@ -97,7 +97,7 @@ func TestMemberKeepsUpOnlyWithAnAddressAndAnAcknowledgement(t *testing.T) {
 		s.Since, s.Heard = r.clock, r.clock
 		check(t, name, r.attach(s).quorum.Live, 0)
 		r.attach(Slave{Member: member("x"), Held: 100, Since: r.clock, Heard: r.clock})
-		check(t, name+", another slave joins", namesOf(r.quorum.Needed), "mx")
+		check(t, name+", another slave joins", needed(r.quorum), "mx")
 	}
 }
 
@@ -121,7 +121,7 @@ func TestRecordsWaitOnlyForSlavesThatAreCloseEnoughToJoin(t *testing.T) {
 		r.clock += row.lag
 		d := &r.log.Slaves[2]
 		d.Held, d.Address, d.Heard = row.held, row.address, r.clock
-		check(t, name, namesOf(r.step().quorum.Needed), row.needed)
+		check(t, name, needed(r.step().quorum), row.needed)
 	}
 }
 
@@ -130,7 +130,7 @@ func TestJoinDependsOnlyOnTheNewMember(t *testing.T) {
 
 	r := newLeader(t).connect("b c d", 100, 100, 99).expect("require, save")
 	r.connect("b c", 100, 100).expect("require")
-	check(t, "records wait for a slave that has gone before it joined", namesOf(r.quorum.Needed), "bc")
+	check(t, "records wait for a slave that has gone before it joined", needed(r.quorum), "bc")
 }
 
 func TestMemberThatLagsCountsTowardsTheMinimum(t *testing.T) {
@@ -163,7 +163,7 @@ func TestLeaderStoresOneSetAtATime(t *testing.T) {
 
 	needed := func(what, want string) {
 		t.Helper()
-		check(t, what, namesOf(r.quorum.Needed), want)
+		check(t, what, needed(r.quorum), want)
 	}
 	r.pass(deadAfter/2-1, "b d")
 	needed("while a slave waits to join", "bcd")

@@ -63,7 +63,7 @@ func TestSurveyEndsWhenTheLeaseLosesItsData(t *testing.T) {
 func TestOldStateOfTheLeaseDoesNotHideAPossibleSet(t *testing.T) {
 	r := newLeader(t).connect("b c d", 100, 100, 100).expect("require, save, store abcd")
 	r.step(watched(3, 2, "a", "a b"), Stored{Epoch: 2, Err: errTest})
-	check(t, "the members that records wait for", namesOf(r.quorum.Needed), "bcd")
+	check(t, "the members that records wait for", needed(r.quorum), "bcd")
 }
 
 func TestCandidateKeepsItsLease(t *testing.T) {

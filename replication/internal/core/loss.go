@@ -49,10 +49,10 @@ func (c *Core) hasComparedWholeLog() bool {
 // hasLogOfLastTerm reports whether the stores were copied after the last term of the lease had ended, as in a move to
 // other disks. The logs are then doubtful, but one of them has all acknowledged records.
 //
-// A node that holds the lease has all records that were acknowledged so far. So does a copy of its store that was made
-// after its close, unless a later term has followed. Copies take the lease to find each other, so its present epoch
-// does not tell that. The epoch counts that a member of the set has found there first: no record has been acknowledged
-// since, or that member would have followed.
+// A leader has all records that were acknowledged so far. So does a copy of its store that was made after its close,
+// unless a node has led in a later term. Copies take the lease to find each other, so its present epoch does not tell
+// that. The epoch counts that a member of the set has found there first: no record has been acknowledged since, or that
+// member would have followed.
 func (c *Core) hasLogOfLastTerm() bool {
 	answers, last, led := c.answers(), int64(math.MaxInt64), int64(0)
 	for _, r := range answers {
@@ -61,19 +61,20 @@ func (c *Core) hasLogOfLastTerm() bool {
 		}
 		led = max(led, r.Log.Epochs.Last().Term) // an inherited epoch may be older
 	}
-	return slices.ContainsFunc(answers, func(r *Report) bool {
-		hasLostRace := r.Covered == led && r.Led.Number != led // its request for that term had no answer
-		return r.Covered >= max(last, led) && !hasLostRace && !r.Behind
-	})
+	// While a group is closed, the leader hands over to a node that is about to be closed, too.
+	for range answers {
+		for _, r := range answers {
+			if r.Unused.Last == last {
+				last = min(last, r.Unused.After)
+			}
+		}
+	}
+	return slices.ContainsFunc(answers, func(r *Report) bool { return r.Covered >= max(last, led) && !r.Behind })
 }
 
-// hasWholeMember reports whether a member of the in-sync set has answered with a log that is not doubtful.
-func (c *Core) hasWholeMember() bool {
-	return slices.ContainsFunc(c.attempt.members, func(m Member) bool {
-		evidence, _ := c.evidenceOf(m)
-		return evidence != Doubtful
-	})
-}
+// hasWholeMember reports whether each confirmed record is at a member of the in-sync set that has answered with a log
+// that is not doubtful.
+func (c *Core) hasWholeMember() bool { return c.setEvidence() != Doubtful }
 
 // hasWholeLogInEachSet is hasWholeMember for an unknown in-sync set. Any known nodes may have formed it, but more than
 // Acks of them. The lowest number counts, because a master may have lowered it while the others were away. A node with

@@ -35,7 +35,7 @@ func (c *Core) isLossless(n *census) bool {
 
 // hasAllShown reports whether a take-over has found all records that the last master has shown, or will show.
 //
-// With a lease, each member of the in-sync set has them. In static mode only the answer of that master proves it, even
+// With a lease, a majority of the in-sync set has them. In static mode only the answer of that master proves it, even
 // with Acks: an operator may have lowered the number there, which its absent slaves cannot know.
 func (c *Core) hasAllShown(n *census) bool {
 	switch a := c.attempt; {

@@ -42,10 +42,10 @@ type census struct {
 	hasWitness bool
 }
 
-// prove decides whether a node may lead. Each confirmed record is on a set of nodes: with a lease on all members of
-// the in-sync set, otherwise on some master and Acks of its slaves. The take-over must have fenced one node of each
-// such set that still has all it acknowledged, or else the whole set. Then no earlier master confirms another record,
-// and the best log among the answers has all that were confirmed.
+// prove decides whether a node may lead. Each confirmed record is on a set of nodes: with a lease on a majority of the
+// in-sync set, otherwise on some master and Acks of its slaves. The take-over must have fenced one node of each such
+// set that still has all it acknowledged, or else the whole set. Then no earlier master confirms another record, and
+// the best log among the answers has all that were confirmed.
 //
 // In static mode with Acks = N, it is enough that all nodes have answered, or that one of these holds:
 //
@@ -117,11 +117,9 @@ func (c *Core) checkPromotion(n *census) obstacle {
 // proveWithSet is prove with a lease.
 func (c *Core) proveWithSet(n *census) obstacle {
 	a := c.attempt
-	best, silent := Doubtful, 0
+	best, silent := c.setEvidence(), 0
 	for _, m := range a.members {
-		evidence, answered := c.evidenceOf(m)
-		best = max(best, evidence)
-		if !answered {
+		if _, answered := c.witnessOf(m); !answered {
 			silent++
 		}
 	}
@@ -150,17 +148,35 @@ func (c *Core) proves(e Evidence) bool {
 	return e >= Kept || e == Likely && (a.grant == byOperator || c.now-a.since >= c.grace())
 }
 
-// evidenceOf returns the evidence of a member of the in-sync set. One with a new disk has answered, but proves nothing.
-func (c *Core) evidenceOf(m Member) (e Evidence, answered bool) {
+// setEvidence returns how sure an election is that each confirmed record is in the log of a member that has answered.
+// That takes one more member than may lack a record, or the leader of the last term, which has lacked none.
+func (c *Core) setEvidence() Evidence {
+	a := c.attempt
+	all, ofLeader := make([]int64, len(a.members)), Doubtful
+	for i, m := range a.members {
+		witness, _ := c.witnessOf(m)
+		if witness == nil {
+			continue
+		}
+		if all[i] = int64(witness.Evidence); witness.Led.Number == a.lastTerm && !a.inherited {
+			ofLeader = max(ofLeader, witness.Evidence)
+		}
+	}
+	return Evidence(max(nthHighest(c.maxSpare(a.members)+1, all), int64(ofLeader)))
+}
+
+// witnessOf returns the report whose evidence counts for a member of the in-sync set, or nil. A member with a new disk
+// has answered, but has no such report.
+func (c *Core) witnessOf(m Member) (witness *Report, answered bool) {
 	for _, r := range c.answers() {
 		isMember, isSure := r.identity().standsFor(m, c.attempt.members)
 		hasName := r.Member.Name == m.Name && len(r.Aliases) == 0 // a store with an alias has taken it from the member
-		if isSure {
-			e = max(e, r.Evidence)
+		if isSure && (witness == nil || r.Evidence > witness.Evidence) {
+			witness = r
 		}
 		answered = answered || isMember || hasName
 	}
-	return e, answered
+	return witness, answered
 }
 
 // knownGap returns why this log lacks records that others may have, as far as the node itself knows; empty: it has all.

@@ -12,64 +12,75 @@ type Quorum struct {
 	// From is where the epoch begins. Slaves confirm the records before it only together: see History.Reached.
 	From int64
 
-	// With a lease, all of Needed must have the record: the other members of each in-sync set that may be in force.
-	// Members is their number in the set that was stored last, and Live the number of those that keep up.
+	// With a lease, a record needs each of Sets: the in-sync sets that may be in force. Members is the number of slaves
+	// in the set that was stored last, and Live the number of those that keep up.
 	Elected       bool
-	Needed        []Member
+	Sets          []Set
 	Members, Live int
 	// Until is the end of the lease. Slaves promise for the time Promise with each acknowledgement.
 	Until, Promise Time
 }
 
-// Confirmed returns the physical offset up to which the connected slaves confirm the log, or -1.
-func (q *Quorum) Confirmed(slaves []Slave) int64 {
-	if held := q.held(slaves); held >= q.From {
-		return held
-	}
-	return -1
+// Set is an in-sync set without its leader. Spare is how many of its members may lack a confirmed record.
+type Set struct {
+	Slaves []Member
+	Spare  int
 }
 
-// held returns the physical offset up to which enough of the connected slaves have the log, or -1.
-func (q *Quorum) held(slaves []Slave) int64 {
+// Confirmed returns the physical offset up to which the connected slaves confirm the log, or -1.
+func (q *Quorum) Confirmed(slaves []Slave) int64 {
+	held := q.reached(slaves, func(s *Slave) int64 { return s.Held })
+	if held < q.From || q.Elected && q.Members < q.Acks {
+		return -1
+	}
+	return held
+}
+
+// Unreplaced returns a time at which no later term had begun, or -1. The slaves that could confirm a record have all
+// answered a frame from that time or later. A take-over fences one of them first, which ends its answers.
+func (q *Quorum) Unreplaced(slaves []Slave) Time {
+	return Time(q.reached(slaves, func(s *Slave) int64 { return int64(s.Echo) }))
+}
+
+// ValidUntil returns the time until which an elected leader accepts messages: the end of the lease, or of the promises
+// of the slaves that a record needs. So a leader continues while the lease cannot be renewed.
+func (q *Quorum) ValidUntil(slaves []Slave) Time {
+	promised := q.reached(slaves, func(s *Slave) int64 { return int64(s.Promised) })
+	if promised == Never {
+		return q.Until
+	}
+	return max(q.Until, Time(promised))
+}
+
+// reached returns the highest value that enough of the connected slaves have reached to confirm a record. It is -1 if
+// too few are connected, and Never if a record needs no slave.
+func (q *Quorum) reached(slaves []Slave, value func(*Slave) int64) int64 {
+	values := make([]int64, 0, 8)
 	if !q.Elected {
 		if q.Acks == 0 && q.Rises {
 			return Never
 		}
-		held := make([]int64, 0, 8)
 		for i := range slaves {
-			held = append(held, slaves[i].Held)
+			values = append(values, value(&slaves[i]))
 		}
-		return nthHighest(q.Acks, held)
+		return nthHighest(q.Acks, values)
 	}
-	if q.Members < q.Acks {
+	if len(q.Sets) == 0 { // a leader is always in a set, so this quorum is incomplete
 		return -1
 	}
-	confirmed := Never
-	for _, m := range q.Needed {
-		s := findSlave(slaves, m)
-		if s == nil {
-			return -1
+	lowest := Never
+	for _, set := range q.Sets {
+		values = values[:0]
+		for _, m := range set.Slaves {
+			if s := findSlave(slaves, m); s != nil {
+				values = append(values, value(s))
+			}
 		}
-		confirmed = min(confirmed, s.Held)
-	}
-	return confirmed
-}
-
-// ValidUntil returns the time until which no other node begins an epoch: the end of the lease, or of the first promise
-// of the other members. So a leader continues while the lease cannot be renewed.
-func (q *Quorum) ValidUntil(slaves []Slave) Time {
-	if len(q.Needed) == 0 {
-		return q.Until
-	}
-	promised := Time(Never)
-	for _, m := range q.Needed {
-		s := findSlave(slaves, m)
-		if s == nil {
-			return q.Until
+		if needed := min(len(set.Slaves), max(len(set.Slaves)-set.Spare, q.Acks)); needed > 0 {
+			lowest = min(lowest, nthHighest(needed, values))
 		}
-		promised = min(promised, s.Promised)
 	}
-	return max(q.Until, promised)
+	return lowest
 }
 
 func findSlave(slaves []Slave, m Member) *Slave {

@@ -16,6 +16,12 @@ func (t Term) After(other Term) bool {
 	return cmp.Or(cmp.Compare(t.Number, other.Number), cmp.Compare(t.Owner, other.Owner)) > 0
 }
 
+// Terms is a range of the numbers of terms.
+type Terms struct {
+	After int64 `json:"after"`
+	Last  int64 `json:"last"`
+}
+
 // Role is what a node does.
 type Role uint8
 
@@ -63,9 +69,12 @@ type Report struct {
 	AcksSource  Source `json:"acksSource,omitempty"`
 	AcksEpoch   Epoch  `json:"acksEpoch,omitzero"`
 
-	// FirstEpoch and Covered are as in [State]. They show that a move has lost nothing: see hasLogOfLastTerm.
+	// The next three are as in [State]. They show that a move has lost nothing: see hasLogOfLastTerm.
 	FirstEpoch int64 `json:"firstEpoch,omitempty"`
 	Covered    int64 `json:"covered,omitempty"`
+	Unused     Terms `json:"unused,omitzero"`
+
+	Majority Majority `json:"majority,omitempty"`
 
 	Behind  bool `json:"behind,omitempty"`  // it has not completed a copy: see State.Incomplete
 	Full    bool `json:"full,omitempty"`    // its store refuses producers
@@ -95,8 +104,9 @@ func (c *Core) Report() Report {
 		Term: c.state.Term, Prior: c.prior, Led: c.state.Led,
 		Master: cmp.Or(c.state.Master, c.link.accepted), Acks: c.state.Policy.Acks, Restore: c.state.Policy.Restore,
 		AcksChanged: c.state.Policy.Changed, AcksSource: s.Policy.Source, AcksEpoch: c.state.AcksEpoch,
-		Behind: s.Incomplete > 0, FirstEpoch: s.FirstEpoch, Covered: s.Covered,
-		Leader: leader, Aliases: s.Aliases, Stood: s.Stood, Slaves: s.Slaves, Removals: s.Removals,
+		Behind: s.Incomplete > 0, FirstEpoch: s.FirstEpoch, Covered: s.Covered, Unused: s.Unused,
+		Majority: c.majority(),
+		Leader:   leader, Aliases: s.Aliases, Stood: s.Stood, Slaves: s.Slaves, Removals: s.Removals,
 		Full: c.seen.Full, Stuck: c.resume != 0, Leaving: c.leaving != nil, Lagging: c.lagging(),
 	}
 }

@@ -90,7 +90,7 @@ func TestElectedLeaderEndsALoweringOnlyWithAStableSet(t *testing.T) {
 		"not open":            {func(r *rig) { r.lead.open = false }, false},
 		"not a member":        {func(r *rig) { r.lead.stored = members("a c") }, false},
 		"the set changes":     {func(r *rig) { r.lead.change = &setChange{} }, false},
-		"the set is in doubt": {func(r *rig) { r.lead.possible = members("a") }, false},
+		"the set is in doubt": {func(r *rig) { r.lead.possible = [][]Member{members("a")} }, false},
 		"a hand-over":         {func(r *rig) { r.lead.handOver = &handOver{} }, false},
 		"an expired lease":    {func(r *rig) { r.election.lease.Until = r.now }, false},
 	} {

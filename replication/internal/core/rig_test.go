@@ -228,3 +228,15 @@ func check[T comparable](t *testing.T, what string, got, want T) {
 		t.Errorf("%s: %+v, want %+v", what, got, want)
 	}
 }
+
+// needed returns the names of the slaves in all sets of a quorum.
+func needed(q Quorum) string {
+	var all inSyncSet
+	for _, set := range q.Sets {
+		all.possible = append(all.possible, set.Slaves)
+	}
+	return namesOf(all.possibleMembers())
+}
+
+// all returns a list with one set that has no spare member.
+func all(slaves []Member) []Set { return []Set{{Slaves: slaves}} }

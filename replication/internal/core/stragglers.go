@@ -6,14 +6,15 @@ import (
 	"time"
 )
 
-// Appends wait for the whole in-sync set, and time out before DeadAfter has passed. So a leader does not wait that long
-// for a straggler: a slave that holds up records which enough other slaves have. A slave is one
+// A straggler is a slave that lacks records which enough other slaves have. In a set without a spare member it holds up
+// the appends, which time out before DeadAfter has passed. In any other set it uses up a spare member, and an election
+// may need its answer. So a leader does not keep it that long. A slave is a straggler
 //
 //   - at once, if its connection has closed,
 //   - after [MaxSilence], if it sends no heartbeats either, as when it hangs or its machine has vanished,
 //   - after three times as long in any case, as when its disk hangs.
 //
-// This only decides when the set shrinks. Records wait for a straggler until the lease has the set without it.
+// This only decides when the set shrinks. Records need the former set until the lease has the new one.
 //
 // A slave that stalls again and again would change the set twice each time, and delay appends. So a straggler is on
 // probation: it joins again when it has not straggled for some time, or when the set needs it to replace another one.

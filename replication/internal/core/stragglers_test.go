@@ -13,7 +13,7 @@ func TestIdleLeaderDropsAKilledSlaveOnceTheOtherOneHasAnswered(t *testing.T) {
 	r := newLeader(t).connect("b", 100).wait(patience).expect("require")
 	r.log.Slaves[0].Heard = r.clock
 	r.step().expect("store ab")
-	check(t, "records wait until the lease has answered", namesOf(r.quorum.Needed), "bc")
+	check(t, "records wait until the lease has answered", needed(r.quorum), "bc")
 }
 
 func TestSlaveThatCannotJoinReplacesNoStraggler(t *testing.T) {

@@ -2,7 +2,7 @@ package core
 
 import "slices"
 
-// isSuccessor reports whether a member of the in-sync set could be elected if this leader stopped now.
+// isSuccessor reports whether a member of the in-sync set could vouch in an election if this leader stopped now.
 //
 // The set alone does not show that. It keeps a member that has restarted quickly, maybe without the end of its log, and
 // one that Acks needs. It also still has a member whose removal is on its way to the lease.
@@ -11,12 +11,16 @@ func (c *Core) isSuccessor(m Member) bool {
 	if l.change != nil && !slices.ContainsFunc(l.change.members, m.is) {
 		return false
 	}
-	return s != nil && c.keepsUp(m) && s.Held >= c.seen.Visible && l.caughtUp(m) >= s.Since
+	return s != nil && c.keepsUp(m) && s.Held >= c.state.Epochs.Last().Start && l.caughtUp(m) >= s.Since
 }
 
 // lacksSuccessor returns Status.LacksSuccessor.
 func (c *Core) lacksSuccessor() bool {
-	return c.config.Elected && c.lead != nil && !slices.ContainsFunc(c.lead.stored, c.isSuccessor)
+	if !c.config.Elected || c.lead == nil {
+		return false
+	}
+	set := c.lead.stored
+	return len(set)-1-len(c.lagging()) <= c.maxSpare(set)
 }
 
 // lagging returns Report.Lagging.

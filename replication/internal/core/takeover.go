@@ -37,6 +37,10 @@ type attempt struct {
 	replaces, distrusts bool
 	inherited           bool
 	leavers             []Member // they have reported that they are being closed
+	// lastTerm is the number of the last term before this one in which a node may have led.
+	lastTerm int64
+	// sets are those that the lease may have while a leader compares its log again. members is their union.
+	sets [][]Member
 
 	obstacle obstacle // of the last proof
 }
@@ -242,12 +246,14 @@ func (c *Core) answerOf(k *contact) *Report {
 }
 
 // hasHeardEnough reports whether the take-over has waited for the answers of this round. A current member of the
-// in-sync set needs none. It gives the others a moment, except the leader whose failure it handles.
+// in-sync set needs only enough vouching ones. It gives the others a moment, except the leader whose failure it handles.
 func (c *Core) hasHeardEnough() bool {
 	a := c.attempt
 	isMember := a.grant == byLease && !a.replaces && !a.distrusts && !a.again
 	hurries := isMember && c.evidence == Current
 	switch {
+	case isMember && a.fenced && c.now-a.began < c.config.DeadAfter/2 && c.awaitsWitness():
+		return false // a failed proof would cost the lease, and the others first save the term on their disks
 	case hurries && (!a.fenced || c.now-a.began >= patience):
 		return true
 	case a.grant == byLease && a.fenced && c.now-a.began < c.arrivalTime() && (a.forced || c.mayKnowTooFew()):
@@ -263,6 +269,11 @@ func (c *Core) hasHeardEnough() bool {
 		}
 	}
 	return true
+}
+
+// awaitsWitness reports whether too few members vouch, and an answer may still arrive.
+func (c *Core) awaitsWitness() bool {
+	return !c.proves(c.setEvidence()) && slices.ContainsFunc(c.contacts, func(k contact) bool { return !k.tried })
 }
 
 // arrivalTime is how long the holder of the lease waits for nodes to connect. It waits longer for those whose addresses

@@ -58,21 +58,25 @@ var faults = []fault{
 	{"remove", 4, (*node).remove},
 }
 
-// inheritance is a further fault of groups with a lease.
-var inheritance = fault{"inherit the lease", 5, func(n *node) { n.w.inheritLease() }}
+// leaseFaults are further faults of groups with a lease.
+var leaseFaults = []fault{
+	{"inherit the lease", 5, func(n *node) { n.w.inheritLease() }},
+	{"end the term early", 5, func(n *node) { n.w.endTerm() }},
+	{"outrun a member", 6, (*node).outrun},
+}
+
+// releaseChange is a further fault of groups that begin with release 0.7.
+var releaseChange = fault{"change the release", 12, (*node).changeRelease}
 
 // strike is the first part of a history. Each history has its own mix of faults, so that rare combinations occur.
 func (w *world) strike() {
-	var mix []*fault
-	for i := range faults {
-		if w.chance(3) {
-			for range faults[i].weight {
-				mix = append(mix, &faults[i])
-			}
-		}
+	mix := w.drawMix(faults)
+	if w.elected {
+		mix = append(mix, w.drawMix(leaseFaults)...)
 	}
-	if w.elected && w.chance(3) {
-		mix = append(mix, slices.Repeat([]*fault{&inheritance}, inheritance.weight)...)
+	if w.upgrades {
+		mix = append(mix, slices.Repeat([]*fault{&releaseChange}, releaseChange.weight)...)
+		w.upgradeSome()
 	}
 	w.oracle.striking = true
 	ambushes := w.chance(2)
@@ -93,6 +97,16 @@ func (w *world) strike() {
 	}
 	w.runFor(w.between(0, 2*deadAfter))
 	w.oracle.striking = false
+}
+
+// drawMix returns a third of some faults, each as often as its weight says.
+func (w *world) drawMix(all []fault) (mix []*fault) {
+	for i := range all {
+		if w.chance(3) {
+			mix = append(mix, slices.Repeat([]*fault{&all[i]}, all[i].weight)...)
+		}
+	}
+	return mix
 }
 
 // awaitVictim lets some time pass, and returns the node that the next fault strikes.

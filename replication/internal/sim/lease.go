@@ -65,6 +65,15 @@ func (w *world) expireLease() {
 	}
 }
 
+// endTerm ends the term of the leader at once, as the voters do if its machine refuses their connections.
+func (w *world) endTerm() {
+	if l := &w.lease; l.leader != nil {
+		w.oracle.deposed = w.oracle.deposed || w.bearers[*l.leader].process != nil
+		l.expiry = w.now
+		w.expireLease()
+	}
+}
+
 func (p *process) leaseDelay() time.Duration { return p.w.delay(p.node, p.node) }
 
 // watchLease sends the process the state of the lease, if it does not have it.
@@ -167,6 +176,7 @@ func (w *world) acquire(a core.Acquire) (core.Lease, error) {
 		return core.Lease{}, core.ErrNotInSync
 	}
 	w.reach(movedLeader, !slices.ContainsFunc(l.inSync, func(m core.Member) bool { return m.Name == a.Member.Name }))
+	w.noteWinner(w.bearers[a.Member])
 	l.epoch, l.leader, l.key = max(l.epoch, a.Epoch)+1, &a.Member, int64(w.unique())
 	w.extendLease()
 	w.changeLease()

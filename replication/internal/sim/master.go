@@ -25,7 +25,7 @@ type master struct {
 
 // greet handles the hello of a slave.
 func (p *process) greet(c *connection) {
-	if p.step(core.Heard{Report: c.hello}) != nil {
+	if p.state.Admit(c.hello.Majority) != nil || p.step(core.Heard{Report: c.hello}) != nil {
 		p.drop(c, nil)
 		return
 	}
@@ -45,6 +45,7 @@ func (p *process) greet(c *connection) {
 		p.drop(p.slaves[i], nil)
 	}
 	c.Slave, c.up.heard = core.Slave{Member: c.hello.Member, Held: -1, Since: p.w.now}, p.w.now
+	c.Majority = c.hello.Majority
 	p.slaves, p.w.bearers[c.Member] = append(p.slaves, c), c.slave.node
 	p.until = p.quorum.ValidUntil(p.appendSlaves(nil)) // the promise of a replaced connection no longer counts
 	p.admit(c)
@@ -86,6 +87,9 @@ func (p *process) admit(c *connection) {
 		return
 	}
 	c.welcomed, c.sent, c.promise = true, o.From, min(p.quorum.Promise, c.slave.options.deadAfter)
+	if o.Bound {
+		c.Majority = core.Bound
+	}
 	c.toSlave(func() { c.slave.welcomed(c, &o) })
 }
 
@@ -113,7 +117,7 @@ func (p *process) feed(c *connection) {
 
 func (p *process) acknowledged(c *connection, held int64, clock core.Time) {
 	first := c.Held < 0
-	c.Held = held
+	c.Held, c.Echo = held, max(c.Echo, clock)
 	if clock > 0 && c.promise > 0 {
 		c.Promised = clock + c.promise*19/20
 	}
@@ -165,6 +169,7 @@ func (p *process) openLog() {
 func (p *process) count() {
 	p.buffer = p.appendSlaves(p.buffer[:0])
 	p.until = p.quorum.ValidUntil(p.buffer)
+	p.w.checkUnreplaced(p, p.quorum.Unreplaced(p.buffer))
 	confirmed := p.whole(p.quorum.Confirmed(p.buffer))
 	if !p.waitsForSlaves() {
 		confirmed = p.end()

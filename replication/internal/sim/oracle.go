@@ -35,8 +35,11 @@ const (
 	Admitted Rule = "an election reports a possible loss"
 	// Fenced: once a term has begun, masters of earlier ones confirm no record that its log lacks.
 	Fenced Rule = "earlier masters are fenced"
-	// InSync: each member of the in-sync set has each confirmed record, unless a fault has taken it.
-	InSync Rule = "members have all confirmed records"
+	// Fresh: the same masters get no answers that show them as unreplaced after that.
+	Fresh Rule = "only the latest master gets fresh answers"
+	// InSync: all but the spare members of the in-sync set have each confirmed record, unless a fault has taken it.
+	// There are none while a member could run release 0.7.
+	InSync Rule = "a majority of the members has each confirmed record"
 	// Known: even after a loss beyond the guarantee, only force removes a record from a node that knows it as
 	// confirmed.
 	Known Rule = "only force removes records that a node knows as confirmed"
@@ -44,13 +47,14 @@ const (
 	Evident Rule = "a log that has lost confirmed records proves nothing"
 	// Matching: logs with the same epoch have the same records in it.
 	Matching Rule = "an epoch has one content"
-	// OneLeader: with a lease, at most one node accepts messages.
+	// OneLeader: with a lease, at most one node accepts messages, unless a refused connection has deposed a leader, or
+	// that leader goes on without the promise of its successor.
 	OneLeader Rule = "one leader accepts messages"
 	// Eligible: the in-sync set does not shrink below its minimum, because its members then miss nothing.
 	Eligible Rule = "members stay eligible"
 	// Apart: a copy dials no address that it has only inherited from its original.
 	Apart Rule = "a copy leaves its original group alone"
-	// Liveness: writes resume while nodes stay faulty, if an eligible node and Acks others are healthy.
+	// Liveness: writes resume while nodes stay faulty, if enough members to vouch and Acks slaves are healthy.
 	Liveness Rule = "writes resume"
 	// Convergence: without faults, the nodes agree on one master and one log.
 	Convergence Rule = "the nodes converge"
@@ -98,8 +102,9 @@ type oracle struct {
 	isRead    map[int]bool   // by the ID of the record
 	losers    map[int]uint8  // the nodes that have lost a record which no reader had seen, by its ID
 	acks      int            // of the group: that of the last confirmed record, unless it was lowered since
-	// latest is the latest term that has begun, and begun its log at that time.
+	// latest is the latest term that has begun, since is that time, and begun its log then.
 	latest core.Term
+	since  core.Time
 	begun  disk
 
 	split    bool
@@ -109,6 +114,8 @@ type oracle struct {
 	doubted  bool // a node of the formed group has started with a log that may have lost records
 	cloned   bool // two nodes have had one identity
 	renamed  bool // a node has got another name
+	hasSpare bool // a leader has confirmed a record by majority
+	deposed  bool // a node that runs was taken for dead
 	// estranged: a store cannot show which name it has had, because it may be a copy. Or a new one runs at
 	// another address than the member whose disk it has replaced.
 	estranged bool
@@ -128,11 +135,10 @@ func (w *world) acknowledge(p *process, from, to int64) {
 	if w.now-p.log[to-1].at <= deadAfter { // else the producer has given up
 		o.acknowledged = w.now
 	}
+	o.hasSpare = o.hasSpare || p.hasSpare()
 	holders := uint8(1) << p.index
 	for _, c := range p.slaves {
-		counts := !w.elected || slices.ContainsFunc(p.quorum.Needed, func(m core.Member) bool {
-			return m.ID == c.ID && m.Name == c.Name
-		})
+		counts := !w.elected || slices.ContainsFunc(p.quorum.Sets, func(set core.Set) bool { return c.isIn(set) })
 		if counts && c.Held >= to {
 			holders |= 1 << c.slave.index
 		}
@@ -176,21 +182,6 @@ func (w *world) acknowledge(p *process, from, to int64) {
 		}
 	}
 	w.checkMembers()
-}
-
-// checkMembers fails if a member of the in-sync set lacks a confirmed record without a fault.
-func (w *world) checkMembers() {
-	o := &w.oracle
-	for _, n := range w.nodes {
-		if !w.elected || o.split || o.rolled || n.suspect || !w.isMember(n) {
-			continue
-		}
-		for _, c := range o.confirmed {
-			if !n.has(c.at, c.id) && !c.isOnlyRead && c.losers&(1<<n.index) == 0 {
-				w.fail(InSync, "%s lacks the record at %d", n.name, c.at)
-			}
-		}
-	}
 }
 
 // checkComplete fails if a master lacks a record that was confirmed up to its term.
@@ -290,34 +281,6 @@ func (w *world) checkFork(n *node, other *offer) {
 	w.oracle.split = true
 }
 
-func (w *world) checkOneLeader() {
-	if !w.elected || w.oracle.forced || w.oracle.rolled {
-		return
-	}
-	var leader *node
-	for _, n := range w.nodes {
-		if p := n.process; p != nil && p.admits() {
-			if leader != nil {
-				w.fail(OneLeader, "%s and %s accept messages", leader.name, n.name)
-			}
-			leader = n
-		}
-	}
-}
-
-// checkSuccession fails if a node begins an epoch while an earlier leader still counts on its lease or on promises.
-// Both accept messages only if further faults follow, so checkOneLeader would rarely see that.
-func (w *world) checkSuccession(next *process) {
-	if !w.elected || w.oracle.forced || w.oracle.rolled {
-		return
-	}
-	for _, n := range w.nodes {
-		if p := n.process; p != nil && p != next && p.open && w.now < p.until && next.state.Term.After(p.state.Term) {
-			w.fail(OneLeader, "%s begins an epoch while %s is valid", next.name, p.name)
-		}
-	}
-}
-
 // excuse gives up the records for which a condition holds.
 func (w *world) excuse(isExcused func(c confirmation) bool) {
 	o := &w.oracle
@@ -372,16 +335,6 @@ func (w *world) excuseLostByHolders() {
 	}
 }
 
-// excuseLostByMembers gives up the records that the whole in-sync set has lost.
-func (w *world) excuseLostByMembers() {
-	w.excuse(func(c confirmation) bool {
-		return !slices.ContainsFunc(w.lease.realSet(), func(m core.Member) bool {
-			n := w.bearers[m]
-			return c.losers&(1<<n.index) == 0 || n.offers(&c)
-		})
-	})
-}
-
 // noteUndetectable records a fault that leaves a node with a wrong belief: that its log is whole, or that it has never
 // been fenced. The records that it has lost then depend on other nodes that answer in time.
 func (w *world) noteUndetectable(n *node) {
@@ -415,7 +368,7 @@ func (w *world) noteEpoch(p *process) {
 		return other != nil && other.promised > w.now && other.link != nil && other.link.placed
 	}))
 	if !o.latest.After(p.state.Term) {
-		o.latest, o.begun = p.state.Term, p.snapshot()
+		o.latest, o.since, o.begun = p.state.Term, w.now, p.snapshot()
 	}
 }
 

@@ -69,6 +69,7 @@ func (w *world) repairAll() {
 			w.setCut(n, other, false)
 		}
 	}
+	w.finishUpgrade()
 	for _, n := range w.nodes {
 		n.repair()
 	}
@@ -137,14 +138,17 @@ func (w *world) resume() {
 
 // awaitElection waits for a leader. It reports whether the group may need force.
 func (w *world) awaitElection(healthy []*node, resumed func() bool) (needsForce bool) {
-	isEligible := func(n *node) bool { return w.isMember(n) && !n.suspect }
+	lacksWitnesses := func() bool {
+		isUnfit := func(n *node) bool { return !w.isMember(n) || n.suspect }
+		return len(slices.DeleteFunc(slices.Clone(healthy), isUnfit)) <= core.MaxSpare(len(w.lease.realSet()))
+	}
 	w.runUntil(bound, func() bool {
-		isHopeless := w.now > w.lease.expiry+3*deadAfter && !slices.ContainsFunc(healthy, isEligible)
+		isHopeless := w.now > w.lease.expiry+3*deadAfter && lacksWitnesses()
 		return resumed() || isHopeless
 	})
 	lacksNodes := w.lease.hidden != nil && len(healthy) < len(w.nodes)
-	return w.oracle.mayNeedForce() || !slices.ContainsFunc(healthy, isEligible) || w.leaderKnowsTooFew(healthy) ||
-		lacksNodes || w.isSetUnusable()
+	return w.oracle.mayNeedForce() || lacksWitnesses() || w.leaderKnowsTooFew(healthy) || lacksNodes ||
+		w.isSetUnusable()
 }
 
 // isSetUnusable reports whether the in-sync set elects no node although all of them answer: no member has its store

@@ -29,6 +29,10 @@ const (
 	removedNode       Rare = "a node is removed"
 	staleSet          Rare = "a leader replaces an inherited set that was out of date"
 	electionLoses     Rare = "an election reports a loss that has happened"
+	spareMember       Rare = "a record is confirmed while a member lacks it"
+	laggingWinner     Rare = "a node that lacks a confirmed record gets the lease"
+	mixedReleases     Rare = "a record is confirmed in a group with two releases"
+	refusedRelease    Rare = "a node of release 0.7 runs beside a bound one"
 	movedGroup        Rare = "an elected group is closed, and goes on with copies of its stores"
 )
 
@@ -37,6 +41,7 @@ var RareStates = []Rare{
 	lateLog, expiredLog, slaveRestarts, copyRestarts, oldBackup, remounted, otherAcks, inheritedRead,
 	acksRaised, acksLowered, acksRestored, inheritedLowering, reportedLoss, demoted,
 	olderTerm, byPromises, brokenPromise, movedLeader, reclaimed, removedNode, staleSet, electionLoses, movedGroup,
+	spareMember, laggingWinner, mixedReleases, refusedRelease,
 }
 
 // Totals count what histories have done.
