@@ -93,6 +93,9 @@ type PutOptions struct {
 	//
 	// The end counts every message in the log, also one that readers do not see yet. So of several appends that expect
 	// the same end, at most one is stored, even if it fails while it waits for the disk or the slaves.
+	//
+	// A master reports a conflict only after its slaves have shown that it was not replaced, because its queue could
+	// otherwise be out of date. If they do not answer, the error is that of an append that they do not confirm.
 	ExpectedEnd *int64
 	// Commit, unless it is nil, makes the messages the results of a consumer. The batch also moves its group, so a
 	// crash or a fail-over keeps both or neither. If the group is not at Commit.From any more, nothing is written, and
@@ -146,7 +149,12 @@ type PutOptions struct {
 // other errors, such as [ErrInvalid], [ErrConflict], [ErrMoved], [ErrNoSpace], [ErrBusy], [ErrRole] and [ErrClosed],
 // this call has written nothing, and no offset is used up.
 func (s *Store) Put(ctx context.Context, o PutOptions, ms ...*message.Message) ([]Appended, error) {
-	return s.put(ctx, putCall{PutOptions: o}, ms)
+	r := s.replicas.Load()
+	placed, err := s.put(ctx, putCall{PutOptions: o}, ms)
+	if o.ExpectedEnd != nil && errors.Is(err, ErrConflict) {
+		err = cmp.Or(r.ask()(ctx), err)
+	}
+	return placed, err
 }
 
 // Append is [Store.Put] for one message, with the store's durability. If an error comes with a place, whose Size is not
@@ -181,10 +189,13 @@ func (s *Store) Append(ctx context.Context, m *message.Message) (at Appended, er
 func (s *Store) PutAsync(
 	ctx context.Context, o PutOptions, done func([]Appended, error), ms ...*message.Message,
 ) (accepted bool) {
-	p := &pendingPut{done: done}
-	p.ack = acks.Ack{Call: p, Replicas: s.replicas.Load().awaited()} // a refusal joins the batch of its neighbours
+	p, r := &pendingPut{done: done}, s.replicas.Load()
+	p.ack = acks.Ack{Call: p, Replicas: r.awaited()} // a refusal joins the batch of its neighbours
 	if p.err = s.acks.AwaitRoom(ctx); p.err == nil {
 		p.placed, p.err = s.put(ctx, putCall{o, &p.ack}, ms)
+	}
+	if o.ExpectedEnd != nil && errors.Is(p.err, ErrConflict) {
+		p.awaitAnswers = r.ask()
 	}
 	s.acks.Add(p.ack)
 	return p.err == nil || p.ack.End > 0
@@ -202,7 +213,7 @@ func (s *Store) admitContext(ctx context.Context) (context.Context, error) {
 	if err == nil {
 		return ctx, nil
 	}
-	if r := s.replicas.Load(); r.waits() && r.areNeeded != nil && r.areNeeded() {
+	if r := s.replicas.Load(); r.waits() && r.master != nil && r.master.NeedsReplicas() {
 		return ctx, err
 	}
 	return context.WithoutCancel(ctx), nil
@@ -214,12 +225,17 @@ type pendingPut struct {
 	placed []Appended
 	err    error // before the wait
 	done   func([]Appended, error)
+	// awaitAnswers is set if err is a conflict: see [PutOptions].ExpectedEnd.
+	awaitAnswers func(context.Context) error
 }
 
 // Complete calls back with the result of the wait.
 func (p *pendingPut) Complete(replicas int, err error) {
 	for i := range p.placed {
 		p.placed[i].Replicas = replicas
+	}
+	if p.done != nil && p.awaitAnswers != nil {
+		err = p.awaitAnswers(context.Background())
 	}
 	if p.done != nil {
 		p.done(p.placed, cmp.Or(err, p.err))
@@ -436,6 +452,9 @@ func (s *Store) awaitPlaces(ctx context.Context, b *appendBatch, d Durability, m
 
 // commitAll waits until the log is durable up to a physical offset, and enough replicas have it.
 func (s *Store) commitAll(ctx context.Context, end int64, r *replicas, d Durability) (held int, err error) {
+	if r.commits() {
+		return r.held(ctx, end)
+	}
 	if err := s.commit(ctx, end, d); err != nil || !r.waits() {
 		return 0, err
 	}
@@ -470,6 +489,9 @@ func (s *Store) flushes(d Durability) bool { return d == Flushed || s.options.Du
 // deletions, timers, and the receipts and acknowledgements of package group. In the store of a node it also covers
 // topics, commits, resets and deleted groups. It does not wait for callbacks, so a callback may call it.
 //
+// A master can be replaced without knowing it, so Sync also asks the replicas that an append needs. After a success,
+// the store has all that any master had acknowledged before the call.
+//
 // Sync fails like an append at a slave, while replicas are missing, and if the role changes during the call. It says
 // nothing of changes that an earlier fail-over has lost. The error is [ErrNoSpace] if a full disk keeps the progress of
 // a group in memory. All other changes are safe then.
@@ -482,10 +504,13 @@ func (s *Store) Sync(ctx context.Context) error {
 	if s.groups != nil {
 		unsaved = cmp.Or(s.groups.RecordAll(ctx, term), unsaved)
 	}
-	end := s.appender.End()
-	err := s.publish(ctx, end)
-	if err == nil && r.waits() {
-		_, err = r.held(ctx, end)
+	end, awaitAnswers := s.appender.End(), r.ask()
+	err := s.appender.Publish() // a Written store may have buffered records
+	if err == nil {
+		_, err = s.commitAll(ctx, end, r, StoreDefault)
+	}
+	if err == nil {
+		err = awaitAnswers(ctx)
 	}
 	if err == nil {
 		err = s.dispatch.AwaitVisible(ctx)
@@ -508,12 +533,4 @@ func (s *Store) admitSync() error {
 		return parts.Of(s).RefuseAsSlave(fmt.Errorf("%w: the store is a slave", ErrRole))
 	}
 	return s.health.Failure()
-}
-
-// publish waits until the log has the store's durability up to a physical offset, also if its records are buffered.
-func (s *Store) publish(ctx context.Context, end int64) error {
-	if err := s.appender.Publish(); err != nil {
-		return err
-	}
-	return s.commit(ctx, end, StoreDefault)
 }

@@ -220,7 +220,8 @@ func (s inner) StopAppends(ctx context.Context) (end int64, _ error) {
 	go func() { // each step can wait for a disk that stalls
 		s.awaitAppends()
 		s.work.SaveProgress(ctx)
-		written <- s.publish(ctx, s.appender.End())
+		end := s.appender.End()
+		written <- cmp.Or(s.appender.Publish(), s.commit(ctx, end, StoreDefault))
 	}()
 	select {
 	case err := <-written:

@@ -152,17 +152,27 @@ func (s *Store) initialWatermark() int64 {
 // replicas are the callbacks for other stores with the same log. An append uses the same ones from its
 // beginning to its end.
 type replicas struct {
-	admit func() error
-	held  func(ctx context.Context, end int64) (int, error)
-	// areNeeded reports whether held would wait for the next record. It may be nil.
-	areNeeded func() bool
-	stall     atomic.Pointer[stall]
+	admit  func() error
+	held   func(ctx context.Context, end int64) (int, error)
+	master parts.Master // may be nil
+	stall  atomic.Pointer[stall]
 	// pastFullSlave is the end of the last write that was admitted despite a full slave: see retryWithInput.
 	pastFullSlave atomic.Int64
 }
 
 // waits reports whether appends wait for other stores. r may be nil.
 func (r *replicas) waits() bool { return r != nil && r.held != nil }
+
+// commits reports whether held also syncs the log. r may be nil.
+func (r *replicas) commits() bool { return r.waits() && r.master != nil && r.master.Commits() }
+
+// ask is [parts.Master.AskReplicas]. Without replicas, no other store can be the master. r may be nil.
+func (r *replicas) ask() (wait func(context.Context) error) {
+	if !r.waits() || r.master == nil {
+		return func(context.Context) error { return nil }
+	}
+	return r.master.AskReplicas()
+}
 
 // awaited returns the replicas for an asynchronous append, or nil if it waits for none. r may be nil.
 func (r *replicas) awaited() acks.Replicas {
@@ -176,12 +186,12 @@ func (r *replicas) awaited() acks.Replicas {
 func (r *replicas) Held(ctx context.Context, end int64) (int, error) { return r.held(ctx, end) }
 
 // SetReplicas implements [parts.Appends].
-func (s inner) SetReplicas(admit func() error, held func(context.Context, int64) (int, error), areNeeded func() bool) {
+func (s inner) SetReplicas(admit func() error, held func(context.Context, int64) (int, error), master parts.Master) {
 	if admit == nil {
 		s.replicas.Store(nil)
 		return
 	}
-	s.replicas.Store(&replicas{admit: admit, held: held, areNeeded: areNeeded})
+	s.replicas.Store(&replicas{admit: admit, held: held, master: master})
 }
 
 // Writable implements [parts.Appends].

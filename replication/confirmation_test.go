@@ -120,10 +120,11 @@ func TestAppendIsHiddenAndFailsWithoutItsLastSlave(t *testing.T) {
 			g.members[0].wantNoConfirmationWithout(g.members[1])
 		}))
 	}
-	// The other slave would be enough, but the master cannot store a set without the silent one.
-	t.Run("whole in-sync set", inBubble(func(t *testing.T) {
-		g := startGroup(t, groupOptions{size: 3, ttl: defaultTTL, acks: 1})
+	// One slave would be enough for Acks, but the master cannot store a set without the silent ones.
+	t.Run("majority of the in-sync set", inBubble(func(t *testing.T) {
+		g := startGroup(t, groupOptions{size: 4, ttl: defaultTTL, acks: 1})
 		g.members[0].setLeaseFault(memlease.Fault{Unreachable: true})
+		g.members[3].hang()
 		g.members[0].wantNoConfirmationWithout(g.members[1])
 	}))
 	t.Run("after SetAcks", inBubble(func(t *testing.T) {
@@ -322,7 +323,7 @@ func TestConcurrentAppendsReturnAsSoonAsTheyAreConfirmed(t *testing.T) {
 	}{
 		"one slave":  {groupOptions: groupOptions{size: 2, acks: 1}},
 		"two slaves": {groupOptions: groupOptions{size: 3, acks: 2}},
-		"lease":      {groupOptions: groupOptions{size: 3, ttl: defaultTTL}},
+		"lease":      {groupOptions: groupOptions{size: 3, ttl: defaultTTL, acks: 2}},
 		"flushed":    {groupOptions: groupOptions{size: 2, acks: 1, durability: warmlog.Flushed}},
 		"AckFlushed": {groupOptions{size: 2, acks: 1}, true},
 	} {

@@ -206,8 +206,8 @@ func (c *copier) records(ctx context.Context, b []byte) error {
 	if c.purpose == toFollow {
 		if c.promise > 0 { // first the promise, then the acknowledgement that contains it
 			c.n.promised.Store(clock() + int64(c.promise))
-			c.clock.Store(h.clock)
 		}
+		c.clock.Store(h.clock)
 		c.link.peer.written.Store(h.visible)
 	}
 	// Appends wait for the acknowledgement, so it goes ahead of a high watermark that only shows earlier records. That

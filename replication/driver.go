@@ -22,6 +22,9 @@ type driver struct {
 	listed   chan core.Listed // holds the newest list; its sender must not wait for the core
 	requests [core.ToLeave + 1]request
 	current  atomic.Pointer[view]
+	// While awaitsAcks is set, each acknowledgement signals acked. A fail-over would otherwise wait for several ticks.
+	awaitsAcks atomic.Bool
+	acked      chan struct{}
 
 	seen core.Observed
 	asks []core.Ask // they begin when the changes are complete
@@ -50,6 +53,7 @@ func (d *driver) view() *view { return d.current.Load() }
 func (d *driver) init(n *Node) {
 	o := &n.o
 	d.n, d.events, d.listed = n, make(chan event), make(chan core.Listed, 1)
+	d.acked = make(chan struct{}, 1)
 	d.lease = leaseClient{n: n, refreshes: make(chan chan<- error)}
 	for i := range d.requests {
 		d.requests[i] = request{running: newLock(), done: make(chan error, 1)}
@@ -91,6 +95,8 @@ func (d *driver) run() {
 			e.result <- d.handle(e.Event)
 		case listed := <-d.listed:
 			_ = d.handle(listed)
+		case <-d.acked:
+			_ = d.settle()
 		case <-timer.C:
 			_ = d.settle()
 		case <-d.n.ctx.Done():
@@ -100,6 +106,13 @@ func (d *driver) run() {
 		if interval := d.core.Interval(); interval > 0 {
 			timer.Reset(interval)
 		}
+	}
+}
+
+// noteAck is called after each acknowledgement of a slave.
+func (d *driver) noteAck() {
+	if d.awaitsAcks.Load() {
+		signal(d.acked)
 	}
 }
 
@@ -171,6 +184,7 @@ func (d *driver) handle(e core.Event) error {
 func (d *driver) settle() (failure error) {
 	n := d.n
 	for idle := false; !idle && n.ctx.Err() == nil; {
+		d.awaitsAcks.Store(d.core.AwaitsSlaves()) // before the observation, so that no acknowledgement is missed
 		d.observe()
 		actions := d.core.Step(core.Time(clock()), &d.seen)
 		if idle = len(actions) == 0; !idle {
@@ -197,7 +211,8 @@ func (d *driver) observe() {
 	d.seen = core.Observed{
 		Min: ends.Min, End: ends.Written, Whole: ends.Whole, Visible: ends.Visible,
 		Full: n.o.Lease != nil && n.log.Health.Refusal() != nil, Failed: ends.Failed,
-		Linked: p.placed.Load() && !p.gone.Load(), Promised: core.Time(n.promised.Load()), Slaves: slaves,
+		Buffered: n.log.Appender.End() > ends.Written,
+		Linked:   p.placed.Load() && !p.gone.Load(), Promised: core.Time(n.promised.Load()), Slaves: slaves,
 	}
 }
 

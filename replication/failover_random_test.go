@@ -85,6 +85,8 @@ func (r *randomRun) lastingFaults() {
 	spare := r.size - 1 - r.acks
 	if r.ttl == 0 {
 		spare = min(spare, r.acks) // a promotion must reach so many slaves that the master cannot acknowledge
+	} else {
+		spare = min(spare, r.size/2) // an election needs one more member than may lack a message
 	}
 	healthy := slices.Clone(r.members)
 	r.random.Shuffle(len(healthy), func(i, j int) { healthy[i], healthy[j] = healthy[j], healthy[i] })

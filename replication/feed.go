@@ -121,14 +121,14 @@ func (f *feed) block(ctx context.Context, to int64, ends commitlog.Ends) error {
 	if n := commitlog.LongBlank(f.next, b[f.head:], f.n.store.SegmentSize()); n > 0 && !within {
 		b, omitted, f.rest = b[:f.head+framing.BlankSize], n-framing.BlankSize, 0
 	}
-	logHead{f.next, ends.Visible, clock()}.put(b[headSize:])
+	logHead{f.next, ends.Visible, f.n.master.frameTime()}.put(b[headSize:])
 	return f.send(seal(b, kindLog), omitted)
 }
 
 // heartbeat returns a frame without records, which has the high watermark.
-func heartbeat(next int64, ends commitlog.Ends) []byte {
+func (n *Node) heartbeat(next int64, ends commitlog.Ends) []byte {
 	b := make([]byte, headSize+logHeadSize)
-	logHead{next, ends.Visible, clock()}.put(b[headSize:])
+	logHead{next, ends.Visible, n.master.frameTime()}.put(b[headSize:])
 	return seal(b, kindLog)
 }
 

@@ -64,6 +64,14 @@ type hello struct {
 	Reads int `json:"reads,omitempty"`
 }
 
+// majority returns how far the node is prepared for majorities.
+func (h *hello) majority() core.Majority {
+	if h.Report == nil {
+		return core.Unaware
+	}
+	return h.Report.Majority
+}
+
 // history describes the log of the node.
 func (h *hello) history() *core.History {
 	return &core.History{Epochs: h.Epochs, Min: h.Min, End: h.End}
@@ -114,6 +122,7 @@ type welcome struct {
 	Report    *core.Report  `json:"report,omitempty"` // for a node that is not a slave
 
 	Removals core.Removals `json:"removals,omitzero"`
+	Bound    bool          `json:"bound,omitempty"` // see core.State
 
 	KeepPoint int64 `json:"floor,omitempty"` // of the journal, for a full slave: see full.go
 	// Floors tell a slave that is full or starts over which messages the master has removed: see full.go.

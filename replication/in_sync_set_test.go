@@ -76,8 +76,8 @@ func TestUncleanElection(t *testing.T) {
 	})
 }
 
-// A slave that has never led may have promised not to take over just before its restart.
-func TestRestartedSlaveKeepsPromise(t *testing.T) {
+// A slave may have promised not to take over just before its restart. That is void if its leader does not run.
+func TestRestartedSlaveDoesNotWaitForALeaderThatHasEnded(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := newElected(t)
 		c.start(1, replication.Options{Init: true})
@@ -88,8 +88,8 @@ func TestRestartedSlaveKeepsPromise(t *testing.T) {
 		c.stop(1)
 		began := time.Now()
 		slave := c.start(2, replication.Options{})
-		must(t, slave.node.Promote(t.Context(), true))         // it may have left the set
-		if waited := time.Since(began); waited < time.Second { // DeadAfter
+		must(t, slave.node.Promote(t.Context(), true))          // it may have left the set
+		if waited := time.Since(began); waited >= time.Second { // DeadAfter
 			t.Errorf("the slave leads after %v", waited)
 		}
 	})

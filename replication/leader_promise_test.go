@@ -79,6 +79,7 @@ func TestFollowerLeadsOnlyWhenItsPromiseEnds(t *testing.T) {
 			g.await("the end of the lease", func() bool { return g.leases.Cluster().Leader == nil })
 			must(t, leader.send(10))
 			leader.setPaths(memnet.Fault{Cut: memnet.Reset}, follower)
+			leader.setPaths(memnet.Fault{Cut: memnet.Silent}, follower) // a refused connection would end the promise
 			arrived := follower.node.Status().Master.Heard
 
 			waitfor.Call(t, "a new leader", follower.node.Ready)

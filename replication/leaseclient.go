@@ -19,6 +19,9 @@ type leaseClient struct {
 	// unreadable is the error of the last read, or nil. A read can take longer than a fault is remembered.
 	unreadable atomic.Pointer[error]
 	wasRead    atomic.Bool // a read has succeeded since the start
+	// probed is closed when the probe that began at probeBegan has ended. Only the running renewal uses both.
+	probed     chan struct{}
+	probeBegan time.Time
 
 	mu   sync.Mutex
 	last map[string]leaseRequest // by the subject of its fault; guarded by mu
@@ -150,7 +153,7 @@ func (c *leaseClient) call(a core.Action) core.Event {
 		return core.Acquired{Lease: term.toCore(), Err: err}
 	case core.Renew:
 		if a.Probe {
-			n.state.probe()
+			c.probe()
 		}
 		ctx, cancel := context.WithTimeout(n.ctx, a.Within)
 		defer cancel()
@@ -180,6 +183,28 @@ func (c *leaseClient) call(a core.Action) core.Event {
 		}
 	}
 	return core.Released{}
+}
+
+// probe holds up a renewal if the disk hangs, so that the lease expires. A disk that only stalls must not cost the
+// lease, however short that is. So the disk is written in the background, and has half of DeadAfter for it.
+func (c *leaseClient) probe() {
+	n, age := c.n, time.Since(c.probeBegan)
+	if c.probed != nil && age >= n.o.DeadAfter/2 {
+		<-c.probed
+	}
+	select {
+	case <-c.probed:
+		c.probed = nil
+	default:
+	}
+	if c.probed == nil && age >= n.o.DeadAfter/5 {
+		probed := make(chan struct{})
+		c.probed, c.probeBegan = probed, time.Now()
+		n.done.Go(func() {
+			defer close(probed)
+			n.state.probe()
+		})
+	}
 }
 
 // begin records that a request runs, and returns the function that records its result. The errors of this package are

@@ -193,9 +193,14 @@ func (l *link) awaitedFrame(off int64) []byte {
 	return seal(binary.BigEndian.AppendUint64(l.waitFrame(), uint64(off)), kindWait)
 }
 
+// questionFrame returns a frame that a slave answers with a heartbeat: see question.go.
+func questionFrame() []byte { return seal(make([]byte, headSize+1), kindWait) }
+
 // receiveWait handles the content of such frames.
 func (l *link) receiveWait(b []byte) {
 	switch len(b) {
+	case 1:
+		signal(l.hurry)
 	case 8:
 		l.beatWithin(time.Duration(binary.BigEndian.Uint64(b)))
 	case 16:

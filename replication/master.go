@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
@@ -33,6 +34,8 @@ type master struct {
 	quorum    atomic.Pointer[core.Quorum]
 	rise      atomic.Pointer[rise] // nil unless the number of slaves has risen since open was set last
 	rejoinBy  atomic.Int64         // clock time until which appends wait for the slaves that a rise has disconnected
+	asked     atomic.Int64         // the time of the last question, stored with mu held: see question.go
+	due       chan struct{}        // signalled by an append that waits for the committer
 
 	// closed is notified when open is reset. Each node waits for that all the time, and Node.changed would wake it for
 	// each acknowledgement.
@@ -69,21 +72,32 @@ func (m *master) waitsForSlaves() bool {
 // attach makes the appends of the store depend on this master.
 func (m *master) attach() {
 	if m.waiters.Load().isClosed() { // the log may have been truncated since: new records confirm no earlier append
-		m.waiters.Store(newWaiters(m.n.o.AckTimeout))
+		m.waiters.Store(newWaiters(m.n.o.AckTimeout, m.n.log.Flushed))
 	}
 	ws := m.waiters.Load()
 	held := func(ctx context.Context, end int64) (int, error) { return m.held(ctx, ws, end) }
 	if !m.waitsForSlaves() {
 		held = nil
 	}
-	areNeeded := func() bool { return ws.upTo.Load() <= m.n.log.Ends().Written } // not for a master that may be alone
-	m.n.log.SetReplicas(m.admit, held, areNeeded)
+	m.n.log.SetReplicas(m.admit, held, tenure{m, ws})
 	m.n.log.Retention.SetSlowestSlave(m.n.slowestSlave)
 	m.n.log.Retention.SetSlowestExpectedSlave(m.n.slowestExpectedSlave)
 	m.n.log.Retention.SetSlowestKnownSlave(m.n.slowestKnownSlave)
 	m.n.log.Retention.SetLatestSlaveBegin(m.latestSlaveBegin)
 	m.n.log.Retention.SetCorneredSlave(m.hasCorneredSlave)
 }
+
+// tenure is the time of a master in which appends wait with some waiters. It implements parts.Master.
+type tenure struct {
+	m  *master
+	ws *waiters
+}
+
+func (t tenure) NeedsReplicas() bool { return t.m.confirmed.Load() <= t.m.n.log.Ends().Written }
+
+func (t tenure) Commits() bool { return t.m.n.log.Flushed }
+
+func (t tenure) AskReplicas() func(context.Context) error { return t.m.ask(t.ws) }
 
 // serve lets slaves follow. continues: the log has every record that this node has ever sent.
 func (m *master) serve(continues bool) {
@@ -200,13 +214,19 @@ func (m *master) admitWhileNotOpen() error {
 }
 
 // held waits until enough slaves have the log up to a physical offset and consumers see it. It returns their number.
+// A Flushed master has then synced it, too.
 func (m *master) held(ctx context.Context, ws *waiters, end int64) (int, error) {
+	if m.n.log.Flushed && ws.upTo.Load() < end {
+		signal(m.due)
+	}
 	err := ws.wait(ctx, end)
 	count := m.holders(end)
-	if err == nil {
+	switch {
+	case err == nil:
 		return max(count, m.acksAt(end)), nil // slaves that have confirmed it may have disconnected since
-	}
-	if errors.Is(err, context.DeadlineExceeded) {
+	case errors.Is(err, commitlog.ErrFailed):
+		return 0, fmt.Errorf("flush up to %d: %w", end, err)
+	case errors.Is(err, context.DeadlineExceeded):
 		m.n.counters.late.Add(1)
 	}
 	return count, fmt.Errorf("%w: log up to %d, by %d of %d: %w", ErrNotHeld, end, count, m.acks(), err)
@@ -231,16 +251,14 @@ func (m *master) holders(end int64) (count int) {
 
 // acked records an acknowledgement.
 func (m *master) acked(p *peer, a ack) {
-	before := p.holds(m.n.o.AckFlushed)
 	p.written.Store(max(a.written, p.written.Load())) // several goroutines of the slave send acknowledgements
 	p.flushed.Store(max(a.flushed, p.flushed.Load()))
-	promise := p.promise.Load()
-	if promise > 0 && a.clock > 0 {
+	p.echo.Store(max(a.clock, p.echo.Load()))
+	if promise := p.promise.Load(); promise > 0 && a.clock > 0 {
 		p.promised.Store(a.clock + promise*19/20) // clocks can differ in speed
 	}
-	if promise > 0 || p.holds(m.n.o.AckFlushed) != before {
-		m.count()
-	}
+	m.count()
+	m.n.driver.noteAck()
 }
 
 // appendSlaves appends the connected slaves that can confirm records. The caller holds mu.
@@ -250,6 +268,7 @@ func (m *master) appendSlaves(all []core.Slave) []core.Slave {
 			all = append(all, core.Slave{
 				Member: core.Member{ID: p.id, Name: p.name, Address: p.serves}, Held: p.holds(m.n.o.AckFlushed),
 				Since: core.Time(p.since), Heard: core.Time(p.heard.Load()), Promised: core.Time(p.promised.Load()),
+				Echo: core.Time(p.echo.Load()), Majority: core.Majority(p.majority.Load()),
 			})
 		}
 	}
@@ -264,6 +283,10 @@ func (m *master) count() {
 	q := m.quorum.Load()
 	m.slaves = m.appendSlaves(m.slaves[:0])
 	confirmed, eligible := q.Confirmed(m.slaves), q.Live
+	ws := m.waiters.Load()
+	if m.open.Load() && ws.unreplaced.Load() < m.asked.Load() {
+		ws.unreplaced.Store(max(ws.unreplaced.Load(), min(int64(q.Unreplaced(m.slaves)), m.asked.Load())))
+	}
 	if q.Elected {
 		m.until.Store(int64(q.ValidUntil(m.slaves)))
 	} else {
@@ -282,15 +305,24 @@ func (m *master) count() {
 	m.mu.Unlock()
 	defer n.changed.Changed()
 	if m.waitsForSlaves() && m.open.Load() {
-		m.showing.lock()
-		defer m.showing.unlock()
-		confirmed, ws := m.confirmed.Load(), m.waiters.Load()
-		if confirmed < ws.upTo.Load() { // first, or an append would return while the lower limit hides its record
-			ws.confirm(confirmed)
-		}
-		_ = n.log.SetVisibleLimit(max(m.floor.Load(), confirmed)) // a disk that fails here fails appends, too
-		ws.confirm(confirmed)
+		m.show()
 	}
+}
+
+// show moves the high watermark to the end of the confirmed records, and releases their appends.
+func (m *master) show() {
+	m.showing.lock()
+	defer m.showing.unlock()
+	confirmed, ws := m.confirmed.Load(), m.waiters.Load()
+	complete := confirmed
+	if m.n.log.Flushed {
+		complete = min(confirmed, m.n.log.Appender.Durable())
+	}
+	if complete < ws.upTo.Load() { // first, or an append would return while the lower limit hides its record
+		ws.confirm(complete)
+	}
+	_ = m.n.log.SetVisibleLimit(max(m.floor.Load(), confirmed)) // a disk that fails here fails appends, too
+	ws.confirm(complete)
 }
 
 // waitsFor reports whether an append can wait for a slave of a log that ends at written.

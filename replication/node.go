@@ -162,7 +162,9 @@ func newNode(store *warmlog.Store, o Options, state *stateFile) *Node {
 	n.master.departures = map[string]departure{}
 	n.master.confirmed.Store(-1)
 	n.master.joined.Store(new([]*peer))
-	n.master.waiters.Store(newWaiters(o.AckTimeout))
+	n.master.waiters.Store(newWaiters(o.AckTimeout, n.log.Flushed))
+	n.master.due = make(chan struct{}, 1)
+	n.o.AckFlushed = o.AckFlushed || n.log.Flushed
 	n.master.quorum.Store(&core.Quorum{Acks: max(o.Acks, state.get().Policy.Acks)})
 	none := newPeer("", "", o.Protocol)
 	none.gone.Store(true)

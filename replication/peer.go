@@ -35,8 +35,13 @@ type peer struct {
 	// promised is the time until which a slave does not become the leader, in clock time of this node. It promises for
 	// the duration promise with each acknowledgement.
 	promised, promise atomic.Int64
-	placed            atomic.Bool // a master has said where the log continues
-	gone              atomic.Bool // the connection has ended
+	// echo is the time of the last frame that a slave has answered, and hurry makes the master send it a heartbeat.
+	echo     atomic.Int64
+	hurry    chan struct{}
+	majority atomic.Uint32 // of a slave, as a core.Majority
+
+	placed atomic.Bool // a master has said where the log continues
+	gone   atomic.Bool // the connection has ended
 
 	joined atomic.Pointer[joining] // of a master; nil until this node follows it by this package's protocol
 	// insteadOf is the last connection with the known master, if this one only asks another node. It can be nil.

@@ -56,6 +56,7 @@ func (n *Node) beginRole(r *role) {
 	r.ctx, r.stop = context.WithCancelCause(n.ctx)
 	if r.leads {
 		r.done.Go(func() { n.master.run(r.ctx) })
+		r.done.Go(func() { n.master.commit(r.ctx) })
 	} else {
 		r.done.Go(func() { n.followMaster(r.ctx, r.master) })
 	}

@@ -31,7 +31,8 @@ type server struct {
 	flight flight          // of the stream
 	term   context.Context // ends with the role of the master; set only for a slave
 
-	numbered bool // the other node has asked for the numbering; only receive uses it
+	asked    int64 // the last question that a heartbeat has had; only heartbeat uses it
+	numbered bool  // the other node has asked for the numbering; only receive uses it
 }
 
 // serveWarmlog serves a node that has greeted. The connection has a deadline until the node has identified itself.
@@ -74,7 +75,11 @@ func (n *Node) serveWarmlog(l *link) error {
 	}
 	p := newPeer(them.Name, l.conn.RemoteAddr().String(), Warmlog)
 	p.id, p.process, p.close, p.isFull, p.expects = them.ID, them.Process, l.conn.Close, them.Full, them.Acks
-	p.isPaused = them.Paused
+	p.isPaused, p.hurry = them.Paused, l.hurry
+	p.majority.Store(uint32(them.majority()))
+	if n.o.Lease == nil && them.majority() == core.Unaware { // it repeats the time of no frame
+		p.echo.Store(never)
+	}
 	if host, port, err := net.SplitHostPort(them.Address); err == nil {
 		p.serves = net.JoinHostPort(cmp.Or(host, p.host()), port)
 	}
@@ -134,7 +139,7 @@ func (n *Node) check(h *hello) error {
 	case h.Min < 0 || h.End < h.Min:
 		return fmt.Errorf("its log begins at %d and ends at %d", h.Min, h.End)
 	}
-	if err := n.oldPeers.check(h.Name, h.KnowsArchives); err != nil {
+	if err := cmp.Or(n.oldPeers.check(h.Name, h.KnowsArchives), n.state.get().Admit(h.majority())); err != nil {
 		return err // before its report, with which a promotion would depose this master
 	}
 	switch {
@@ -241,7 +246,7 @@ func (s *server) serveMissing(ctx context.Context) error {
 				return err
 			}
 		}
-		err = s.link.send(heartbeat(f.next, ends))
+		err = s.link.send(s.n.heartbeat(f.next, ends))
 		<-ctx.Done()
 		return err
 	})
@@ -274,6 +279,9 @@ func (s *server) place(ctx context.Context) (welcome, error) {
 		first = min(first, s.them.Min)
 	}
 	s.peer.first.Store(first)
+	if w.Bound && s.them.Purpose == toFollow { // it saves the mark before its first acknowledgement
+		s.peer.majority.Store(uint32(core.Bound))
+	}
 	s.proof.Store(&proof)
 	s.same.Store(new(w.Same))
 	if err := s.link.sendJSON(kindWelcome, w); err != nil {

@@ -44,7 +44,7 @@ const overwrittenFiles = "overwritten"
 var errState = kinds.New("bad-replication", "the state of replication cannot be read")
 
 func (f *stateFile) file() layout.Sealed {
-	return layout.Sealed{Path: f.paths.Replication(), Name: "state", Kind: errState}
+	return f.paths.ReplicationFile(errState)
 }
 
 // openState reads the state of a store. A store without one gets an identity, which the core saves when it starts.
@@ -120,7 +120,11 @@ func (f *stateFile) write(st core.State) error {
 	if f.health != nil && f.health.Displaced() != nil {
 		return f.health.Displaced()
 	}
-	err := f.file().Swap(savedState{st, f.witness})
+	file := f.file()
+	if st.Bound {
+		file.Version = layout.BoundVersion
+	}
+	err := file.Swap(savedState{st, f.witness})
 	if err == nil && !f.named {
 		f.named = true
 		layout.KeepWitness(f.paths, f.witness)

@@ -52,23 +52,20 @@ func TestNoAppendFailsWithASlaveThatTheGroupCanSpare(t *testing.T) {
 		"without Acks": {size: 3, ttl: defaultTTL},
 		"two of five":  {size: 5, ttl: defaultTTL, acks: 2},
 	} {
-		for failure, row := range map[string]struct {
-			fail  func(*machine)
-			pause time.Duration
-		}{
-			"killed":   {(*machine).kill, 100 * time.Millisecond},
-			"hung":     {(*machine).hang, 900 * time.Millisecond},
-			"vanished": {func(m *machine) { m.cut(m.g.except(m)...) }, 900 * time.Millisecond},
-			"blocked":  {(*machine).block, 2300 * time.Millisecond},
+		for failure, fail := range map[string]func(*machine){
+			"killed":   (*machine).kill,
+			"hung":     (*machine).hang,
+			"vanished": func(m *machine) { m.cut(m.g.except(m)...) },
+			"blocked":  (*machine).block,
 		} {
 			t.Run(name+"/"+failure, inBubble(func(t *testing.T) {
 				g := startGroup(t, o)
 				survivors := g.members[:o.size/2+1]
-				g.members[0].wantAppends(64, row.pause, func() {
+				g.members[0].wantAppends(64, moment, func() {
 					for _, m := range g.except(survivors...) {
-						row.fail(m)
+						fail(m)
 					}
-					time.Sleep(row.pause + 200*time.Millisecond)
+					time.Sleep(2500 * time.Millisecond) // until they have left the set
 				})
 				g.converge(survivors...)
 			}))
@@ -100,15 +97,17 @@ func TestFailedSlaveStaysUnlessOthersHaveTheRecords(t *testing.T) {
 	}
 }
 
-func TestAppendWaitsUntilTheLeaseHasDroppedAKilledSlave(t *testing.T) {
+// The set has one spare member, and the master cannot tell which set the lease has while it waits for the answer.
+func TestAppendWaitsUntilTheLeaseHasDroppedTwoKilledSlaves(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		g := startGroup(t, leasedGroups["three members"])
-		a, c := g.members[0], g.members[2]
+		g := startGroup(t, groupOptions{size: 4, ttl: defaultTTL, acks: 1})
+		a, c, d := g.members[0], g.members[2], g.members[3]
 		a.setLeaseFault(memlease.Fault{Delay: 300 * time.Millisecond})
 		c.kill()
+		d.kill()
 		must(t, a.send(10))
-		if c.isEligible() {
-			t.Error("a message is acknowledged that a member lacks")
+		if c.isEligible() && d.isEligible() {
+			t.Error("a message is acknowledged that half of the members lack")
 		}
 	})
 }

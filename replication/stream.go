@@ -14,8 +14,8 @@ func (s *server) heartbeat() []byte {
 	if s.peer.written.Load() < 0 || s.them.Purpose != toFollow {
 		return s.link.waitFrame()
 	}
-	ends := s.n.log.Ends()
-	return heartbeat(ends.Written, ends)
+	asked, ends := s.n.master.asked.Load(), s.n.log.Ends() // before the time of the frame
+	return s.withQuestion(s.n.heartbeat(ends.Written, ends), asked)
 }
 
 // stream sends new records, deletions and the high watermark. All records that are written when it begins to send are
@@ -55,9 +55,11 @@ func (s *server) stream(ctx context.Context, from int64) error {
 			}
 		case f.next > ends.Written:
 			return fmt.Errorf("the log ends at %d, the slave is at %d", ends.Written, f.next)
+		case ends.Visible != sent.Visible && log.Flushed && s.awaitCommit(ctx, f):
+			sent = ends // it travels with those records
 		case ends.Visible != sent.Visible:
 			sent = ends
-			if err := s.link.send(heartbeat(f.next, ends)); err != nil {
+			if err := s.link.send(s.n.heartbeat(f.next, ends)); err != nil {
 				return err
 			}
 			hasRecords := func() bool { return f.unsent() > 0 }
@@ -69,6 +71,13 @@ func (s *server) stream(ctx context.Context, from int64) error {
 			return err
 		}
 	}
+}
+
+// awaitCommit reports whether a Flushed master is about to write further records, once the released appends have run.
+func (s *server) awaitCommit(ctx context.Context, f *feed) bool {
+	hasRecords := func() bool { return s.n.log.Appender.End() > f.next }
+	s.n.master.waiters.Load().gather(ctx, hasRecords)
+	return hasRecords()
 }
 
 // sendRecords sends the next block of the log. Only a block that can reach the end of the log counts as a group.
@@ -95,6 +104,9 @@ const fullGroup = blockSize / 2
 // awaitGroup waits until there is something to send, and until the appends that are about to follow have joined it.
 // The load forms the groups, and no timer: a lone append leaves at once.
 func (s *server) awaitGroup(ctx context.Context, f *feed, hasNews func() bool, isBusy bool) error {
+	if s.n.log.Flushed { // the commit has formed the group
+		return s.n.log.Await(ctx, hasNews)
+	}
 	appends := s.n.master.waiters.Load()
 	isFull := func() bool { return f.unsent() >= fullGroup }
 	appends.gather(ctx, isFull) // those that the last group had no room for

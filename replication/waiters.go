@@ -15,30 +15,43 @@ import (
 //
 // A confirmation wakes only the appends that it covers, and all appends share one timer. With a wake-up of all for each
 // acknowledgement and a timer for each append, waiting took a fifth of the processor time.
+//
+// At a Flushed master they also wait for the [committer]. The timeout is that of the slaves, so it begins after the
+// sync.
 type waiters struct {
 	timeout time.Duration
 	// upTo is the physical offset up to which the log is confirmed and visible. It is stored with mu held.
 	upTo  atomic.Int64
 	spare sync.Pool // of *waiter
+	// unreplaced is a time at which no other master had begun: see question.go. It is stored with master.mu held.
+	unreplaced atomic.Int64
+
+	landed chan struct{} // signalled when upTo has risen
+	lag    average       // from the sync of a group to its confirmation; added to with mu held
 
 	resuming atomic.Int32 // released appends whose goroutines have not run yet
 	resumed  wake.Point   // resuming has fallen to a multiple of gatherStep
 
-	mu     sync.Mutex
-	list   []*waiter   // in the order of their deadlines; guarded by mu
-	timer  *time.Timer // runs expire at the first deadline or earlier; nil: no timer is set. Guarded by mu.
-	closed bool        // guarded by mu
+	mu      sync.Mutex
+	list    []*waiter   // guarded by mu
+	durable int64       // the timeout runs for the appends up to this physical offset; guarded by mu
+	timer   *time.Timer // runs expire at the first deadline or earlier; nil: no timer is set. Guarded by mu.
+	closed  bool        // guarded by mu
 }
 
 // waiter is one append. The goroutine that removes it from the list sends its result.
 type waiter struct {
 	end    int64 // physical offset
-	since  int64 // clock time
+	since  int64 // clock time at which its timeout has begun; valid if end is durable
 	result chan error
 }
 
-func newWaiters(timeout time.Duration) *waiters {
-	ws := &waiters{timeout: timeout}
+// newWaiters returns waiters whose timeouts begin at once, or with isFlushed at setDurable.
+func newWaiters(timeout time.Duration, isFlushed bool) *waiters {
+	ws := &waiters{timeout: timeout, durable: never, landed: make(chan struct{}, 1)}
+	if isFlushed {
+		ws.durable = 0
+	}
 	ws.upTo.Store(-1)
 	ws.spare.New = func() any { return &waiter{result: make(chan error, 1)} }
 	return ws
@@ -74,12 +87,36 @@ func (ws *waiters) add(w *waiter) {
 	case ws.closed:
 		ws.release(w, ErrClosed)
 	default:
-		w.since = clock()
-		ws.list = append(ws.list, w)
-		if ws.timer == nil {
-			ws.timer = time.AfterFunc(ws.timeout, ws.expire)
+		if ws.list = append(ws.list, w); w.end <= ws.durable {
+			ws.startTimeoutLocked(w, clock())
 		}
 	}
+}
+
+func (ws *waiters) startTimeoutLocked(w *waiter, now int64) {
+	if w.since = now; ws.timer == nil {
+		ws.timer = time.AfterFunc(ws.timeout, ws.expire)
+	}
+}
+
+// setDurable starts the timeouts of the appends that a sync up to a physical offset has covered.
+func (ws *waiters) setDurable(end int64) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	now := clock()
+	for _, w := range ws.list {
+		if ws.durable < w.end && w.end <= end {
+			ws.startTimeoutLocked(w, now)
+		}
+	}
+	ws.durable = end
+}
+
+// fail gives an error to the appends that end above a physical offset.
+func (ws *waiters) fail(above int64, err error) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	ws.releaseLocked(err, func(w *waiter) bool { return w.end > above })
 }
 
 // release gives a waiter that is not in the list its result.
@@ -104,9 +141,18 @@ func (ws *waiters) releaseLocked(result error, matches func(*waiter) bool) {
 func (ws *waiters) confirm(upTo int64) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	if ws.upTo.Swap(upTo) < upTo {
-		ws.releaseLocked(nil, func(w *waiter) bool { return w.end <= upTo })
+	if ws.upTo.Load() >= upTo {
+		ws.upTo.Store(upTo)
+		return
 	}
+	if len(ws.list) > 0 && ws.list[0].end <= min(upTo, ws.durable) {
+		ws.lag.add(time.Duration(clock() - ws.list[0].since))
+	}
+	ws.resuming.Add(1) // so that gather does not return before the first release
+	ws.upTo.Store(upTo)
+	ws.releaseLocked(nil, func(w *waiter) bool { return w.end <= upTo })
+	ws.resume()
+	signal(ws.landed)
 }
 
 // cancel gives a waiter an error, unless it has its result.
@@ -124,11 +170,17 @@ func (ws *waiters) expire() {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	now := clock()
-	left := func(w *waiter) time.Duration { return ws.timeout - time.Duration(now-w.since) }
-	ws.releaseLocked(context.DeadlineExceeded, func(w *waiter) bool { return left(w) <= 0 })
+	next := ws.timeout
+	ws.releaseLocked(context.DeadlineExceeded, func(w *waiter) bool {
+		left := ws.timeout - time.Duration(now-w.since)
+		if w.end <= ws.durable && left > 0 {
+			next = min(next, left)
+		}
+		return w.end <= ws.durable && left <= 0
+	})
 	ws.timer = nil
 	if len(ws.list) > 0 {
-		ws.timer = time.AfterFunc(left(ws.list[0]), ws.expire)
+		ws.timer = time.AfterFunc(next, ws.expire)
 	}
 }
 

@@ -35,7 +35,7 @@ func wantResult(t *testing.T, result <-chan error, want error) {
 // Appends begin to wait in another order than that of the log.
 func TestConfirmationReleasesTheAppendsThatItCovers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ws := newWaiters(math.MaxInt64)
+		ws := newWaiters(math.MaxInt64, false)
 		defer ws.close()
 		ctx := t.Context()
 		above, at, below := beginWait(ctx, ws, 201), beginWait(ctx, ws, 200), beginWait(ctx, ws, 9)
@@ -50,7 +50,7 @@ func TestConfirmationReleasesTheAppendsThatItCovers(t *testing.T) {
 
 func TestAppendsWaitAgainWhenALoneLeaderNeedsASlave(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ws := newWaiters(time.Second)
+		ws := newWaiters(time.Second, false)
 		defer ws.close()
 		ws.confirm(never)
 		wantResult(t, beginWait(t.Context(), ws, 100), nil)
@@ -61,7 +61,7 @@ func TestAppendsWaitAgainWhenALoneLeaderNeedsASlave(t *testing.T) {
 
 func TestCancelledAppendLeavesTheOthersWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ws := newWaiters(time.Second)
+		ws := newWaiters(time.Second, false)
 		defer ws.close()
 		ctx, cancel := context.WithCancel(t.Context())
 		cancelled, other := beginWait(ctx, ws, 100), beginWait(t.Context(), ws, 200)
@@ -79,7 +79,7 @@ func TestCancelledAppendLeavesTheOthersWaiting(t *testing.T) {
 
 func TestClosedWaitersConfirmOnlyEarlierRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ws := newWaiters(time.Second)
+		ws := newWaiters(time.Second, false)
 		ws.confirm(100)
 		waiting := beginWait(t.Context(), ws, 200)
 		ws.close()
@@ -91,7 +91,7 @@ func TestClosedWaitersConfirmOnlyEarlierRecords(t *testing.T) {
 
 func TestGatherWaitsForReleasedAppends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ws := newWaiters(time.Second)
+		ws := newWaiters(time.Second, false)
 		defer ws.close()
 		gather := func(enough func() bool) <-chan error {
 			result := make(chan error, 1)

@@ -116,7 +116,7 @@ func (c *copier) accept(ctx context.Context, w *welcome) error {
 	e := core.Welcomed{
 		Name: w.Name, Address: c.link.peer.name, Copy: c.purpose != toFollow, Epochs: w.Epochs,
 		Keep: w.From, From: w.From, End: w.End, Term: w.Term, Policy: w.Policy, Flush: w.Flush,
-		StartOver: w.StartOver, Removals: w.Removals,
+		StartOver: w.StartOver, Removals: w.Removals, Bound: w.Bound,
 	}
 	if r := c.result.Report; r != nil && e.Copy && len(e.Epochs) == 0 {
 		e.Epochs = c.n.epochsSharedWith(&r.Log)

@@ -113,13 +113,18 @@ func (m *machine) setLeaseFault(f memlease.Fault) {
 	}
 }
 
-// isolate cuts a machine off from the other nodes, and mostly from etcd. Clients still reach it.
+// isolate cuts a machine off from the other nodes, and mostly from etcd. Clients still reach it. A master may be taken
+// for dead, and so be replaced while it relies on its term.
 func (m *machine) isolate() {
 	plan := m.r.plan
 	cut, keepsEtcd := pick(plan, memnet.Silent, memnet.Stalled, memnet.Reset), plan.IntN(4) == 0
 	m.r.note("%s is isolated (cut %d, reaches etcd: %v)", m.name, cut, keepsEtcd)
 	m.setPaths(memnet.Fault{Cut: cut})
 	m.setLeaseFault(memlease.Fault{Unreachable: !keepsEtcd})
+	if holder := m.r.leases.Cluster().Leader; cut != memnet.Stalled && holder != nil && holder.Name == m.name {
+		m.r.note("the term of %s ends early", m.name)
+		m.r.leases.Revoke()
+	}
 	time.Sleep(m.r.upTo(3 * time.Second))
 }
 

@@ -25,15 +25,19 @@ func (p *process) onceSafe(epoch int64, keep func()) {
 	}
 }
 
-// sync calls Sync, after which the changes so far must last.
+// sync calls Sync, after which the changes so far must last. It must fail at a master that was replaced before.
 func (p *process) sync(ctx context.Context) error {
-	due := p.promises
+	r, due, reigns := p.r, p.promises, p.r.reigns
 	p.promises = nil
 	if err := p.Sync(ctx); err != nil || p.isDead {
 		p.promises = append(due, p.promises...)
 		return err
 	}
-	p.r.log("%s has synced", p.name)
+	r.log("%s has synced", p.name)
+	isLater := func(g *reign) bool { return !g.isClosed && g.history.Last().Number > p.epoch() }
+	if slices.ContainsFunc(reigns, isLater) && !r.wasWeak(period{from: r.round.began}) {
+		r.abort("fresh-sync", "Sync succeeds at %s in epoch %d after a later one has begun", p.name, p.epoch())
+	}
 	keepAll(due, p.epoch())
 	return nil
 }

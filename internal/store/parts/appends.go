@@ -18,6 +18,17 @@ type Appended struct {
 	Duplicate      bool
 }
 
+// Master is what replication adds to the functions of SetReplicas.
+type Master interface {
+	// NeedsReplicas reports whether held would wait for another store with the next record.
+	NeedsReplicas() bool
+	// Commits reports whether held also syncs the log.
+	Commits() bool
+	// AskReplicas asks the other stores whether this one is still their master. After wait has returned nil, no other
+	// master had accepted a record at the time of the question. It fails like held.
+	AskReplicas() (wait func(context.Context) error)
+}
+
 // Appends are the methods for the writers at a master. Errors without a package are those of package warmlog.
 type Appends interface {
 	// Term is warmlog.Replica.Term.
@@ -32,12 +43,12 @@ type Appends interface {
 	// SetReplicas makes appends depend on other stores with the same log. admit is called before anything is written,
 	// with any lock of the store held, and can refuse the append. held waits until enough stores have the log up to a
 	// physical offset, and returns their number. If it fails, the append returns the error and the place of the
-	// message. Put calls held after the local sync, an asynchronous append in parallel with it and again after it.
-	// areNeeded reports whether held would wait for the next record.
+	// message. Put calls held after the local sync, unless the master commits. An asynchronous append calls it in
+	// parallel with the sync and again after it.
 	//
-	// A nil admit ends the dependence, a nil held waits for no store, and a nil areNeeded counts as false. All are
-	// called concurrently.
-	SetReplicas(admit func() error, held func(ctx context.Context, end int64) (int, error), areNeeded func() bool)
+	// A nil admit ends the dependence, a nil held waits for no store, and master may be nil. All are called
+	// concurrently.
+	SetReplicas(admit func() error, held func(ctx context.Context, end int64) (int, error), master Master)
 	// ReplicasRefusal returns why replication admits no append now, or nil.
 	ReplicasRefusal() error
 	// AdmitContext is called before the write of a call that then waits for it, and returns the context for the rest

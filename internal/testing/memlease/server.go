@@ -96,6 +96,13 @@ func (s *Server) Inherit(backup Data) {
 	s.write(backup.epoch, backup.inSync)
 }
 
+// Revoke ends the present term at once, as voters do that take its holder for dead.
+func (s *Server) Revoke() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.revoke()
+}
+
 // Cluster returns the state of the cluster without a revision, also while the server is stopped.
 func (s *Server) Cluster() replication.Cluster { return s.Backup().cluster() }
 
