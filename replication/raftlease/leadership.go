@@ -74,7 +74,12 @@ func (s *session) leaveUnreachedLead() {
 	}
 }
 
-// passLead makes another member the leader of the voters.
+// passLead makes another member the leader of the voters. Raft refuses all entries meanwhile.
+//
+// A transfer that fails can leave a request in a queue of the library. The next transfer to that member would block on
+// the queue, and this voter would refuse all entries from then on, also in later terms
+// (https://github.com/hashicorp/raft/issues/696). So a failed transfer is the last one of its session, and the voter
+// starts another session.
 func (s *session) passLead(to voterID) error {
 	return s.asLeader(func() error {
 		if to == s.id {
@@ -83,7 +88,16 @@ func (s *session) passLead(to voterID) error {
 		if !s.members().get(to).Votes {
 			return refusef("the voter %.20q has no vote", to)
 		}
-		return s.raft.LeadershipTransferToServer(raft.ServerID(to), raft.ServerAddress(to)).Error()
+		if !s.transferring.CompareAndSwap(false, true) {
+			return raft.ErrLeadershipTransferInProgress
+		}
+		err := s.raft.LeadershipTransferToServer(raft.ServerID(to), raft.ServerAddress(to)).Error()
+		if err != nil && s.leads() { // the queue belongs to one term as the leader
+			s.needsRestart.Store(true)
+			return err
+		}
+		s.transferring.Store(false)
+		return err
 	})
 }
 

@@ -56,3 +56,31 @@ func TestVoterOfAMasterWithAShortTTLDoesNotTakeTheLead(t *testing.T) {
 		}
 	})
 }
+
+// See https://github.com/hashicorp/raft/issues/696.
+func TestVoterAcceptsEntriesAfterFailedTransfersOfTheLead(t *testing.T) {
+	withGroup(t, 3, func(t *testing.T, r *rig) {
+		leader := r.leader()
+		hung, master := r.except(leader)[0], r.client()
+		k := master.keep(master.lead("a"))
+		r.isolate(hung, memnet.Stalled)
+		_, err := master.Renew(t.Context(), k.initial) // a transfer now waits until the hung voter has this entry
+		must(t, err)
+		s := leader.voter.session.Load()
+		for range 2 {
+			if s.passLead(hung.id()) == nil {
+				t.Fatal("the lead has passed to a voter that hangs")
+			}
+		}
+		r.isolate(leader, memnet.Silent)
+		waitfor.Equal(t, "the voter leads", false, leader.leads)
+		r.isolate(leader, memnet.Intact)
+		r.isolate(hung, memnet.Intact)
+		waitfor.Success(t, "the return of the lead", func() error {
+			_, err := master.ask(t.Context(), request{Kind: kindLead, To: leader.id()}, time.Second)
+			return err
+		})
+		waitfor.Equal(t, "the voter leads again", true, leader.leads)
+		k.wantKept(t)
+	})
+}

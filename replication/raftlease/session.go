@@ -30,6 +30,9 @@ type session struct {
 	stranded    time.Time     // since when it needs to begin again; guarded by voter.switching
 	changing    wake.Mutex    // held during a change of the members
 
+	transferring atomic.Bool // a transfer of the lead runs, or has failed
+	needsRestart atomic.Bool // see passLead
+
 	verifying wake.Mutex
 	verified  time.Time // the beginning of the last confirmation of this leader; guarded by verifying
 
@@ -170,8 +173,8 @@ func (s *session) expireTerms() {
 	for waited := time.Duration(0); s.ctx.Err() == nil; wake.Pause(s.ctx, tick) {
 		state, expiry := s.machine.get()
 		left, grace := time.Until(expiry), s.v.pace().grace()
-		isSettled := s.leads() && s.settledTerm.Load() == s.raft.CurrentTerm()
-		if !isSettled || state.Holder == nil || state.Holder != watched || left > grace {
+		takesRenewals := s.leads() && s.settledTerm.Load() == s.raft.CurrentTerm() && !s.transferring.Load()
+		if !takesRenewals || state.Holder == nil || state.Holder != watched || left > grace {
 			watched, waited = state.Holder, 0
 			continue
 		}

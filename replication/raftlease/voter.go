@@ -137,7 +137,8 @@ func (v *voter) reconcile() error {
 	switch s := v.session.Load(); {
 	case content.Group.isZero():
 		return cmp.Or(v.giveUpClaim(seen), v.foundIfAgreed(seen))
-	case s == nil || s.pace != v.pace() && !s.leads(): // Raft cannot change all its timeouts while it runs
+	case s == nil, s.needsRestart.Load(),
+		s.pace != v.pace() && !s.leads(): // Raft cannot change all its timeouts while it runs
 		v.stopSession()
 		return v.startSession()
 	default:
