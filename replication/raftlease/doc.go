@@ -11,7 +11,9 @@
 // twentieth for clocks that differ in speed. Each voter counts from the time at which the entry reached it, or from its
 // own start. That is always later. So whichever voter leads, it ends a term only after the holder has given it up. A
 // new leader of the voters continues its own count, and the death of that leader with the master adds no pause. All
-// times are monotonic, and none is sent or stored. The timeouts of Raft are fractions of the longest TTL in use.
+// times are monotonic, and none is sent or stored. The timeouts of Raft are fractions of the longest TTL in use. Those
+// that include syncs do not shrink below a TTL of 4 s, so a term outlasts a stall of all disks for a second: its
+// renewal waits for the disk, but is in the log before the expiry, and makes that void.
 //
 // As with etcd, time alone cannot rule out two masters, because the clock of a virtual machine can stand still. The
 // in-sync set keeps messages safe then.

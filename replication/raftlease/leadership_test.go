@@ -48,7 +48,7 @@ func TestVoterOfAMasterWithAShortTTLDoesNotTakeTheLead(t *testing.T) {
 		master := r.except(r.leader())[0]
 		master.stop()
 		o := master.options()
-		o.TTL = 2 * time.Second
+		o.TTL = minTTL
 		master.open(o)
 		k := master.keep(master.lead("a"))
 		if k.wantKept(t); master.leads() {

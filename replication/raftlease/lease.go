@@ -17,8 +17,8 @@ import (
 )
 
 // Lease elects the master of one cluster, and runs a voter if its options have an address for one. All methods may be
-// called concurrently. Those of [replication.Lease] repeat a request until the voters have answered, for the duration
-// of a TTL at most.
+// called concurrently. Those of [replication.Lease] repeat a request until the voters have answered, for a TTL at
+// most, or for 4 s if that is longer.
 type Lease struct {
 	o     Options
 	book  book
@@ -110,8 +110,11 @@ func (l *Lease) ask(ctx context.Context, r request, limit time.Duration) (*respo
 	return l.book.ask(ctx, r)
 }
 
+// requestLimit is how long a request is repeated. It outlasts an election of the voters, and a stall of their disks.
+func (l *Lease) requestLimit() time.Duration { return max(l.o.TTL, minDiskPace) }
+
 func (l *Lease) read(ctx context.Context) (leaseState, error) {
-	answer, err := l.ask(ctx, request{Kind: kindRead, Inherits: true}, l.o.TTL)
+	answer, err := l.ask(ctx, request{Kind: kindRead, Inherits: true}, l.requestLimit())
 	if err != nil {
 		return leaseState{}, err
 	}
@@ -122,7 +125,7 @@ func (l *Lease) submit(ctx context.Context, c command) (outcome, error) {
 	if _, err := c.encode(); err != nil {
 		return outcome{}, refusal(err.Error())
 	}
-	answer, err := l.ask(ctx, request{Kind: kindCommand, Command: &c}, l.o.TTL)
+	answer, err := l.ask(ctx, request{Kind: kindCommand, Command: &c}, l.requestLimit())
 	if err != nil {
 		return outcome{}, err
 	}

@@ -36,9 +36,9 @@ type Options struct {
 	// default is "default". The commands "warmlog voters", "cluster" and "arbiter" need --cluster for any other name.
 	Cluster string
 
-	// TTL is the time until another node can lead after this one has failed as the master; 0: 4 s. The minimum is 1 s.
-	// The timeouts of the voters grow with it, up to a TTL of a minute. On slow disks, choose 25 times the duration of
-	// a sync or more.
+	// TTL is the time until another node can lead after this one has gone silent as the master; 0: 1.5 s. The minimum
+	// is 1 s. The limits for the disks of the voters are the same up to a TTL of 4 s, and then grow with it, up to a
+	// TTL of a minute. If a sync can take more than 160 ms, choose 25 times its duration or more.
 	TTL time.Duration
 
 	// Security protects the connections with voters. Pass that of replication. A client of a voter can change the
@@ -53,7 +53,7 @@ type Options struct {
 }
 
 const (
-	defaultTTL = 4 * time.Second
+	defaultTTL = 1500 * time.Millisecond
 	minTTL     = time.Second
 	maxVoters  = 15
 	maxName    = 1 << 10 // in bytes, of a cluster and of an address

@@ -9,7 +9,8 @@ import (
 
 // Readiness returns nil if the voter of this process does its share, so that the next process of a rolling restart may
 // stop: it is a member with a vote, follows the leader of the voters, and has caught up. Otherwise it returns the
-// reason. It asks the other voters, for a TTL at most. Without a voter it only checks that a majority answers.
+// reason. It asks the other voters, for as long as [Lease] repeats a request. Without a voter it only checks that a
+// majority answers.
 //
 // Call it at an arbiter. [replication.Node.Readiness] includes it.
 func (l *Lease) Readiness(ctx context.Context) error {

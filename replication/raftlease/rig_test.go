@@ -316,10 +316,12 @@ func (h *host) keep(term replication.Term) *renewal {
 	k.cancel = cancel
 	k.done.Go(func() {
 		for since := time.Now(); ctx.Err() == nil && !k.isLost; {
-			next, err := l.Renew(ctx, k.term)
+			attempt, cancel := context.WithTimeout(ctx, defaultTTL/2)
+			next, err := l.Renew(attempt, k.term)
+			cancel()
 			k.longest, k.isLost = max(k.longest, time.Since(since)), errors.Is(err, replication.ErrLeaseLost)
 			if err != nil {
-				wake.Pause(ctx, retryPause)
+				wake.Pause(ctx, 250*time.Millisecond)
 				continue
 			}
 			k.term = next
@@ -342,6 +344,36 @@ func (k *renewal) wantKept(t *testing.T) {
 	if k.stop(); k.isLost || time.Now().After(k.term.Until) {
 		t.Fatalf("the term has ended: lost %v, the longest renewal took %v", k.isLost, k.longest)
 	}
+}
+
+// withMaster runs a test with a master that renews its term, and whose voter leads the others.
+func withMaster(t *testing.T, voters int, test func(_ *testing.T, _ *rig, master *host, _ *renewal)) {
+	t.Helper()
+	withGroup(t, voters, func(t *testing.T, r *rig) {
+		master := r.leader()
+		k := master.keep(master.lead("a", "b"))
+		defer k.stop()
+		time.Sleep(defaultTTL)
+		test(t, r, master, k)
+	})
+}
+
+// eachPhase runs a test for several times between two renewals.
+func eachPhase(t *testing.T, test func(_ *testing.T, phase time.Duration)) {
+	for phase := time.Duration(0); phase < defaultTTL/4; phase += defaultTTL / 32 {
+		t.Run(phase.String(), func(t *testing.T) { test(t, phase) })
+	}
+}
+
+// succeed makes the node "b" the master once the term has ended, and returns how long that has taken.
+func (h *host) succeed() time.Duration {
+	t, began := h.r.t, time.Now()
+	t.Helper()
+	h.awaitVacancy()
+	term, err := h.Acquire(t.Context(), replication.Candidate{Member: named("b"), Revision: h.look().Revision})
+	must(t, err)
+	must(t, h.SetInSync(t.Context(), term, []replication.Member{named("b")}))
+	return time.Since(began)
 }
 
 // awaitVacancy returns when the lease has no holder.

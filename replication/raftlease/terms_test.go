@@ -159,7 +159,7 @@ func TestStateStaysSmall(t *testing.T) {
 		k := r.hosts[0].keep(r.hosts[0].lead("a", "b", "c"))
 		absent := r.except(r.hosts[0])[0]
 		absent.stop()
-		time.Sleep(3 * time.Minute)
+		time.Sleep(180 * defaultTTL / 4)
 		r.start(absent) // it needs a snapshot
 		k.wantKept(t)
 		for _, h := range r.hosts {

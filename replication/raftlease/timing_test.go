@@ -2,10 +2,12 @@ package raftlease
 
 import (
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/warmlog/warmlog/internal/testing/long"
+	"github.com/warmlog/warmlog/internal/testing/memnet"
 )
 
 type slowFile struct {
@@ -19,10 +21,14 @@ func (f slowFile) Write(content *saved) error {
 }
 
 func (h *host) slowDown(sync time.Duration) {
+	h.wrapFile(func(f stateFile) stateFile { return slowFile{f, sync} })
+}
+
+func (h *host) wrapFile(wrap func(stateFile) stateFile) {
 	s := h.voter.storage
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	s.file = slowFile{s.file, sync}
+	s.file = wrap(s.file)
 }
 
 // Only the master has the TTL in its options, as in a group with arbiters.
@@ -42,7 +48,7 @@ func TestVotersElectOnSlowDisksWithALongTTL(t *testing.T) {
 					}
 					for _, h := range all[1:] {
 						r.start(h)
-						h.slowDown(ttl / 25)
+						h.slowDown(max(ttl, 4*time.Second) / 25)
 					}
 					term := master.lead("a", "c")
 					before := r.leader().voter.session.Load().raft.CurrentTerm()
@@ -75,4 +81,86 @@ func TestOperatorCanRaiseTheTTLOfVotersThatElectNoLeader(t *testing.T) {
 		h.slowDown(time.Second)
 		h.lead("a")
 	})
+}
+
+func TestSilentMasterIsReplacedWithinTwoSeconds(t *testing.T) {
+	for _, cut := range []memnet.Cut{memnet.Silent, memnet.Stalled} {
+		eachPhase(t, func(t *testing.T, phase time.Duration) {
+			withMaster(t, 3, func(t *testing.T, r *rig, master *host, _ *renewal) {
+				time.Sleep(phase)
+				before, successor := master.raftTerm(), r.except(master)[0]
+				r.isolate(master, cut)
+				took, limit := successor.succeed(), 2*time.Second
+				// Raft's timers are random, and after a split vote it waits for up to two election timeouts.
+				limit += time.Duration(successor.raftTerm()-before-1) * 2 * paceOf(defaultTTL).election()
+				if took > limit {
+					t.Errorf("the fail-over has taken %v", took)
+				}
+			})
+		})
+	}
+}
+
+func (h *host) raftTerm() uint64 { return h.voter.session.Load().raft.CurrentTerm() }
+
+// stallingFile completes no write before a time.
+type stallingFile struct {
+	stateFile
+	until *atomic.Pointer[time.Time]
+}
+
+func (f stallingFile) Write(content *saved) error {
+	time.Sleep(time.Millisecond) // so that a stall can begin during a write
+	time.Sleep(time.Until(*f.until.Load()))
+	return f.stateFile.Write(content)
+}
+
+func TestTermOutlastsAStallOfAllDisks(t *testing.T) {
+	for _, stall := range []time.Duration{time.Second, 1200 * time.Millisecond} {
+		for _, hasVoter := range []bool{true, false} {
+			t.Run(fmt.Sprint(stall, "/", hasVoter), func(t *testing.T) {
+				withGroup(t, 3, func(t *testing.T, r *rig) {
+					var until atomic.Pointer[time.Time]
+					until.Store(new(time.Now()))
+					for _, h := range r.hosts {
+						h.wrapFile(func(f stateFile) stateFile { return stallingFile{f, &until} })
+					}
+					leader := r.leader()
+					master, before := leader, leader.raftTerm()
+					if !hasVoter {
+						master = r.client()
+					}
+					k := master.keep(master.lead("a", "b"))
+					for phase := time.Duration(0); phase < defaultTTL/4; phase += 13 * time.Millisecond {
+						until.Store(new(time.Now().Add(stall)))
+						time.Sleep(stall + defaultTTL/2 + phase)
+					}
+					if k.wantKept(t); leader.raftTerm() != before {
+						t.Error("the voters have had an election")
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestTermOutlastsTheLeaderOfTheVotersAtEachPhase(t *testing.T) {
+	faults := map[string]func(*host){
+		"killed":  (*host).kill,
+		"hanging": func(h *host) { h.r.isolate(h, memnet.Stalled) },
+	}
+	for name, fault := range faults {
+		t.Run(name, func(t *testing.T) {
+			eachPhase(t, func(t *testing.T, phase time.Duration) {
+				withGroup(t, 3, func(t *testing.T, r *rig) {
+					leader, master := r.leader(), r.client() // its voter would take the lead
+					k := master.keep(master.lead("a", "b"))
+					time.Sleep(defaultTTL + phase)
+					fault(leader)
+					time.Sleep(2 * defaultTTL)
+					k.wantKept(t)
+				})
+			})
+		})
+	}
 }

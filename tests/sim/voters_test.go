@@ -23,7 +23,7 @@ import (
 const votersEvery = 4
 
 // votersTTL is the default of package raftlease.
-const votersTTL = 4 * time.Second
+const votersTTL = 1500 * time.Millisecond
 
 func (c *config) hasEtcd() bool { return c.hasLease() && !c.hasVoters }
 
