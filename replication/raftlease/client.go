@@ -20,7 +20,8 @@ const (
 // ask repeats a request until the leader of the voters has answered it, or until ctx ends.
 //
 // The request goes to that leader first. The leader may be dead, hang, or be cut off from this process only. So the
-// request then goes to the other voters in turn, which forward it to the leader that they know.
+// request then goes to the other voters in turn, which forward it to the leader that they know. It goes to a new
+// leader as soon as a card shows one.
 func (b *book) ask(ctx context.Context, r request) (*response, error) {
 	type result struct {
 		address string
@@ -33,8 +34,29 @@ func (b *book) ask(ctx context.Context, r request) (*response, error) {
 	defer cancel()
 	results := make(chan result)
 	pending, attempts := map[string]bool{}, map[string]int{}
+	// try sends the request to the next voter, and returns the time until the next attempt.
+	try := func(v view) time.Duration {
+		attempt := r
+		attempt.Group = v.group()
+		address := nextVoter(v.of(attempt.Group), pending, attempts)
+		if address == "" {
+			return retryPause
+		}
+		pending[address] = true
+		attempts[address]++
+		calls.Go(func() {
+			answer, err := b.call(ctx, address, &attempt)
+			select {
+			case results <- result{address, answer, err}:
+			case <-ctx.Done():
+			}
+		})
+		return hedgeAfter
+	}
+	first, elections := b.look(), make(chan view)
+	calls.Go(func() { b.reportElections(ctx, first, elections) })
 	var failure error
-	for pause := time.Duration(0); ; {
+	for pause := try(first); ; {
 		select {
 		case <-ctx.Done():
 			return nil, b.explain(ctx.Err(), failure)
@@ -47,35 +69,30 @@ func (b *book) ask(ctx context.Context, r request) (*response, error) {
 			}
 			delete(pending, res.address)
 			pause = retryPause
-		case <-after(pause):
-			v, attempt := b.look(), r
-			attempt.Group = v.group()
-			address := nextVoter(v.of(attempt.Group), pending, attempts)
-			if pause = retryPause; address == "" {
-				continue
-			}
-			pending[address], pause = true, hedgeAfter
-			attempts[address]++
-			calls.Go(func() {
-				answer, err := b.call(ctx, address, &attempt)
-				select {
-				case results <- result{address, answer, err}:
-				case <-ctx.Done():
-				}
-			})
+		case v := <-elections:
+			clear(pending)
+			clear(attempts)
+			pause = try(v)
+		case <-time.After(pause):
+			pause = try(b.look())
 		}
 	}
 }
 
-// after is [time.After], but uses no timer without a duration. Several such timers at once crash the race detector in a
-// bubble of synctest: see https://go.dev/issue/78156.
-func after(d time.Duration) <-chan time.Time {
-	if d > 0 {
-		return time.After(d)
+// reportElections sends each view that has a newer leader of the voters than the one before, until ctx ends.
+func (b *book) reportElections(ctx context.Context, last view, elections chan<- view) {
+	for {
+		known := last.leaderTerm()
+		var err error
+		if last, err = b.await(ctx, func(v view) bool { return v.leaderTerm() > known }); err != nil {
+			return
+		}
+		select {
+		case elections <- last:
+		case <-ctx.Done():
+			return
+		}
 	}
-	now := make(chan time.Time)
-	close(now)
-	return now
 }
 
 // nextVoter returns the first address with the fewest attempts and no pending one, or nothing.

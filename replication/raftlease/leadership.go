@@ -14,6 +14,9 @@ import (
 // them, they first need an election, and appends wait one or two seconds for it. So the voter of the master leads. When
 // the master fails instead, that election ends before its term does, and adds no pause.
 
+// takeOverLimit is how long a voter that stops keeps the lead for the successor of its master.
+const takeOverLimit = 200 * time.Millisecond
+
 // seekLead asks for the lead of the voters while the node of this process is the master.
 func (s *session) seekLead() {
 	// A voter with a slow disk loses the lead again, and must not disturb the others all the time.
@@ -110,9 +113,22 @@ func (s *session) resign() {
 	if i < 0 {
 		return
 	}
-	err := s.passLead(seen[i].card.ID)
-	// The successor may need the vote of this voter.
-	for end := time.Now().Add(s.pace.heartbeat()); err == nil && s.leader() == "" && time.Now().Before(end); {
-		time.Sleep(5 * time.Millisecond)
+	// Appends pause from the release of a term until the next master has acquired the lease and stored its set, which
+	// are two revisions. A transfer in between would add an election to that pause.
+	if released := s.v.released.Load(); released > 0 {
+		s.await(takeOverLimit, func() bool {
+			state, _ := s.machine.get()
+			return !s.leads() || state.Revision >= released+2
+		})
 	}
+	if s.passLead(seen[i].card.ID) == nil {
+		s.await(s.pace.heartbeat(), func() bool { return s.leader() != "" }) // the successor may need this vote
+	}
+}
+
+// await waits until a condition on the card of this voter holds, or for a time.
+func (s *session) await(limit time.Duration, condition func() bool) {
+	ctx, cancel := context.WithTimeout(s.ctx, limit)
+	defer cancel()
+	_ = s.v.changed.Wait(ctx, condition) // the callers go on in both cases
 }

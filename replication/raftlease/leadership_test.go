@@ -84,3 +84,53 @@ func TestVoterAcceptsEntriesAfterFailedTransfersOfTheLead(t *testing.T) {
 		k.wantKept(t)
 	})
 }
+
+// A round trip takes 0.4 ms here.
+func TestStopOfTheMasterDelaysNoRequestOfItsSuccessor(t *testing.T) {
+	const sync = time.Millisecond
+	for i := range 2 { // only one of the two gets the lead
+		for _, delay := range []time.Duration{0, 2 * sync, 10 * sync} {
+			withMaster(t, 3, func(t *testing.T, r *rig, master *host, k *renewal) {
+				k.stop()
+				for _, h := range r.hosts {
+					h.slowDown(sync)
+				}
+				must(t, master.Release(t.Context(), k.term))
+				closed := make(chan error)
+				go func() { closed <- master.Close() }()
+				time.Sleep(delay)
+				// Each of its two entries needs a sync of the leader, and then one of a follower.
+				if took := r.except(master)[i].succeed(); took > 10*sync {
+					t.Errorf("the take-over has taken %v", took)
+				}
+				began := time.Now()
+				must(t, waitfor.Receive(t, "the result of Close", closed))
+				if took := time.Since(began); took > 20*sync {
+					t.Errorf("Close has returned %v after the take-over", took)
+				}
+			})
+		}
+	}
+}
+
+func TestRequestDuringATransferOfTheLeadWaitsOnlyForTheElection(t *testing.T) {
+	const sync = time.Millisecond
+	for delay := time.Duration(0); delay < 10*sync; delay += sync {
+		withGroup(t, 3, func(t *testing.T, r *rig) {
+			for _, h := range r.hosts {
+				h.slowDown(sync)
+			}
+			leader, master := r.leader(), r.client()
+			term := master.lead("a")
+			closed := make(chan error)
+			go func() { closed <- leader.Close() }()
+			time.Sleep(delay)
+			began := time.Now()
+			_, err := master.Renew(t.Context(), term)
+			if took := time.Since(began); err != nil || took >= retryPause {
+				t.Errorf("a renewal %v after the stop has taken %v: %v", delay, took, err)
+			}
+			must(t, waitfor.Receive(t, "the result of Close", closed))
+		})
+	}
+}

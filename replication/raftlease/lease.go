@@ -69,8 +69,8 @@ func Open(o Options) (*Lease, error) {
 func (l *Lease) TLSConfig() *tls.Config { return l.o.TLS }
 
 // Close stops the voter, and closes the connections. Close the node first, so that it can hand over. If the voter leads
-// the others, it passes that on, which takes half a TTL or two seconds at most. Close does not end a term; see
-// [Lease.Release].
+// the others, it passes that on, which takes half a TTL or two seconds at most. After [Lease.Release] it first
+// serves the next master, for 0.2 s at most. Close does not release a term.
 func (l *Lease) Close() error { return l.close() }
 
 func (l *Lease) shutDown() (err error) {
@@ -211,6 +211,9 @@ func (l *Lease) SetInSync(ctx context.Context, t replication.Term, nodes []repli
 
 // Release implements [replication.Lease].
 func (l *Lease) Release(ctx context.Context, t replication.Term) error {
-	_, err := l.submit(ctx, command{Op: opRelease, Key: t.Key})
+	result, err := l.submit(ctx, command{Op: opRelease, Key: t.Key})
+	if err == nil && l.voter != nil {
+		l.voter.released.Store(result.State.Revision)
+	}
 	return err
 }

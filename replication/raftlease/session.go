@@ -68,6 +68,13 @@ func startSession(v *voter) (_ *session, err error) {
 		s.cancel()
 		return nil, errors.Join(err, transport.Close())
 	}
+	// The filter of an observer runs at once, and needs no goroutine that reads a channel.
+	s.raft.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
+		if _, ok := o.Data.(raft.LeaderObservation); ok {
+			v.changed.Changed()
+		}
+		return false
+	}))
 	close(s.started)
 	s.calls.Go(transport.receive)
 	s.calls.Go(s.expireTerms)

@@ -86,6 +86,14 @@ func (v view) of(g group) view {
 	return all
 }
 
+// leaderTerm returns the newest term of Raft if its leader answers, and otherwise 0.
+func (v view) leaderTerm() uint64 {
+	if all := v.of(v.group()); len(all) > 0 && all[0].card.leads() {
+		return all[0].card.Progress.Term
+	}
+	return 0
+}
+
 // members returns the newest configuration of the group that a voter has told, or nothing.
 func (v view) members() members {
 	for _, s := range v.of(v.group()) {

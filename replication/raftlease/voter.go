@@ -27,6 +27,7 @@ type voter struct {
 	key  atomic.Int64           // of the last term that this process has renewed
 	ttl  atomic.Int64           // the longest one in use, as a time.Duration: see findTTL
 
+	released   atomic.Int64 // the revision after the last release by this process; 0: there was none
 	recoveries atomic.Int64 // the running requests of the kind kindRecover, which take the place of healing
 
 	ctx     context.Context
