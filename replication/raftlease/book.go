@@ -19,6 +19,9 @@ const (
 	pollTimeout = 3 * time.Second
 	// pollPause is the time after a failed request for a card.
 	pollPause = 250 * time.Millisecond
+	// minPollPause is that time after the first failure, and doubles from there. The next request shows whether the
+	// process has ended: see witness.go.
+	minPollPause = time.Millisecond
 	// interest is how long an address is polled after it was last mentioned, unless it is in the list.
 	interest = 10 * time.Second
 
@@ -103,19 +106,21 @@ func (b *book) announce(address string) {
 
 func (b *book) poll(p *place) {
 	var last *card
-	for {
+	for pause := pollPause; ; {
 		var err error
 		if last, err = b.nextCard(p, last); !b.record(p, last, err) {
 			return
 		}
 		if err == nil {
+			pause = minPollPause
 			continue
 		}
 		select {
-		case <-time.After(pollPause):
+		case <-time.After(pause):
 		case <-p.hurry:
 		case <-b.ctx.Done():
 		}
+		pause = min(2*pause, pollPause)
 	}
 }
 

@@ -106,6 +106,8 @@ type card struct {
 	Node string        `json:"node"`
 	TTL  time.Duration `json:"ttl,omitempty"` // of its options
 	Last progress      `json:"last,omitzero"` // the last entry of its log
+	// Holds is the epoch of the present term, if its process holds that.
+	Holds int64 `json:"holds,omitempty"`
 	// Misses are the members to which it cannot connect.
 	Misses []voterID `json:"misses,omitempty"`
 	// Home is the address of the state that it has given up. Past are the members that it had then, while it has no

@@ -9,14 +9,19 @@
 //
 // Each renewal is an entry of Raft's log. The holder counts its term from the time before its request, and subtracts a
 // twentieth for clocks that differ in speed. Each voter counts from the time at which the entry reached it, or from its
-// own start. That is always later. So whichever voter leads, it ends a term only after the holder has given it up. A
-// new leader of the voters continues its own count, and the death of that leader with the master adds no pause. All
+// own start. That is always later. So whichever voter leads, a term expires only after the holder has given it up. A
+// new leader of the voters continues its own count, so the loss of that leader with the master adds little. All
 // times are monotonic, and none is sent or stored. The timeouts of Raft are fractions of the longest TTL in use. Those
 // that include syncs do not shrink below a TTL of 4 s, so a term outlasts a stall of all disks for a second: its
 // renewal waits for the disk, but is in the log before the expiry, and makes that void.
 //
-// As with etcd, time alone cannot rule out two masters, because the clock of a virtual machine can stand still. The
-// in-sync set keeps messages safe then.
+// A term ends without that wait if the machine of its holder refuses the connections of two voters, as it does after
+// the process was killed (witness.go). With the default TTL, a killed master thus costs an election of the voters and a
+// few syncs, and one that hangs or vanishes costs up to 2 s. One that releases the lease costs only the requests of its
+// successor.
+//
+// So time does not rule out two masters: a firewall can refuse connections, too, and the clock of a virtual machine can
+// stand still. The in-sync set and fencing keep messages safe then.
 //
 // # Identity
 //
@@ -53,6 +58,7 @@
 //	inbox.go       the requests of other voters, on their way to Raft
 //	machine.go     the replicated state
 //	leadership.go  which voter leads
+//	witness.go     how the voters replace a process that has ended, without a timeout
 //	members.go     how a voter gets its vote, also in place of a former member
 //	past.go        what a voter remembers of a state that it has given up
 //	founding.go    how a group begins

@@ -1,11 +1,16 @@
 package raftlease
 
 import (
+	"context"
+	"errors"
+	"net"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
+	"github.com/warmlog/warmlog/replication"
 )
 
 func TestVoterOfTheMasterLeads(t *testing.T) {
@@ -22,8 +27,25 @@ func TestVoterOfTheMasterLeads(t *testing.T) {
 	})
 }
 
+// prohibited is a network whose firewalls report that a host is unreachable, which makes no voter a witness.
+type prohibited struct{ replication.Network }
+
+func (p prohibited) Dial(ctx context.Context, address string) (net.Conn, error) {
+	conn, err := p.Network.Dial(ctx, address)
+	if errors.Is(err, syscall.ECONNREFUSED) {
+		return nil, syscall.EHOSTUNREACH
+	}
+	return conn, err
+}
+
 func TestLeaderThatNoVoterReachesPassesTheLeadOn(t *testing.T) {
-	withGroup(t, 3, func(t *testing.T, r *rig) {
+	inBubble(t, 3, func(t *testing.T, r *rig) {
+		for _, h := range r.hosts {
+			o := h.options()
+			o.Network = prohibited{o.Network}
+			h.open(o)
+		}
+		r.awaitMembers(r.hosts...)
 		master := r.leader()
 		k := master.keep(master.lead("a", "b"))
 		for _, cut := range []memnet.Cut{memnet.Reset, memnet.NoDials} {

@@ -70,7 +70,8 @@ func (l *Lease) TLSConfig() *tls.Config { return l.o.TLS }
 
 // Close stops the voter, and closes the connections. Close the node first, so that it can hand over. If the voter leads
 // the others, it passes that on, which takes half a TTL or two seconds at most. After [Lease.Release] it first
-// serves the next master, for 0.2 s at most. Close does not release a term.
+// serves the next master, for 0.2 s at most. Close does not release a term, but the other voters end it when they
+// find the port of this one closed.
 func (l *Lease) Close() error { return l.close() }
 
 func (l *Lease) shutDown() (err error) {
@@ -159,6 +160,9 @@ func until(asked time.Time, ttl time.Duration) time.Time { return asked.Add(ttl 
 // Acquire implements [replication.Lease].
 func (l *Lease) Acquire(ctx context.Context, c replication.Candidate) (replication.Term, error) {
 	t, asked := replication.Term{Key: rand.Int64()}, time.Now()
+	if l.voter != nil { // before the request, so that the first card with the new revision shows the term
+		l.voter.key.Store(t.Key)
+	}
 	result, err := l.submit(ctx, command{
 		Op: opAcquire, Key: t.Key, TTL: l.o.TTL, Inherits: true,
 		Member: c.Member, Epoch: c.Epoch, Revision: c.Revision, Replace: c.Replace,

@@ -39,6 +39,8 @@ type Options struct {
 	// TTL is the time until another node can lead after this one has gone silent as the master; 0: 1.5 s. The minimum
 	// is 1 s. The limits for the disks of the voters are the same up to a TTL of 4 s, and then grow with it, up to a
 	// TTL of a minute. If a sync can take more than 160 ms, choose 25 times its duration or more.
+	//
+	// If the process of a master with a voter ends while its machine runs, two other voters end its term at once.
 	TTL time.Duration
 
 	// Security protects the connections with voters. Pass that of replication. A client of a voter can change the

@@ -171,6 +171,8 @@ func (s *server) handle(r *request) (answer *response, err error) {
 	switch {
 	case current == nil || current.group != r.Group:
 		err = errOtherGroup
+	case r.Kind == kindWitness:
+		answer.Card, err = current.testify(current.ctx, r.To)
 	case !current.leads():
 		return s.forward(current, *r)
 	case r.Kind == kindRead:

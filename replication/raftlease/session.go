@@ -55,7 +55,7 @@ func startSession(v *voter) (_ *session, err error) {
 			change(content)
 		})
 	}}
-	s.machine.arrival, s.machine.changed = store.arrival, v.changed.Changed
+	s.machine.arrival, s.machine.changed = store.arrival, s.changed
 	config := raft.DefaultConfig()
 	config.LocalID, config.Logger = raft.ServerID(s.id), newWarnings(s)
 	config.HeartbeatTimeout, config.LeaderLeaseTimeout = s.pace.heartbeat(), s.pace.heartbeat()
@@ -71,17 +71,27 @@ func startSession(v *voter) (_ *session, err error) {
 	// The filter of an observer runs at once, and needs no goroutine that reads a channel.
 	s.raft.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
 		if _, ok := o.Data.(raft.LeaderObservation); ok {
-			v.changed.Changed()
+			s.changed()
 		}
 		return false
 	}))
 	close(s.started)
 	s.calls.Go(transport.receive)
 	s.calls.Go(s.expireTerms)
+	s.calls.Go(func() { s.watchRefusals(s.isOfHolder, s.deposeHolder) })
+	s.calls.Go(func() {
+		s.watchRefusals(s.isOfLeader, func(leader *card) bool { return s.replaceLeader(leader, transport.inbox) })
+	})
 	s.calls.Go(s.seekLead)
 	s.calls.Go(s.leaveUnreachedLead)
 	s.calls.Go(s.tendMembers)
 	return s, nil
+}
+
+// changed wakes the goroutines that wait for another leader or revision. Some of them also wait for the book.
+func (s *session) changed() {
+	s.v.changed.Changed()
+	s.v.book.changed.Changed()
 }
 
 // close ends the session. Nothing leaves it from its beginning on.

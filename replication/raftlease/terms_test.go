@@ -16,7 +16,7 @@ import (
 // The suite for the contract of replication.Lease runs in internal/testing/memlease.
 
 func TestTermEndsOnTimeIfTheLeaderOfTheVotersDiesWithItsHolder(t *testing.T) {
-	for _, cut := range []memnet.Cut{memnet.Reset, memnet.Silent, memnet.Stalled} {
+	for _, cut := range []memnet.Cut{memnet.Silent, memnet.Stalled} {
 		for _, after := range []time.Duration{time.Millisecond, 900 * time.Millisecond} { // the last renewal
 			t.Run(fmt.Sprint(cut, "/", after), func(t *testing.T) {
 				withGroup(t, 3, func(t *testing.T, r *rig) {
@@ -113,7 +113,7 @@ func TestTermOutlastsALongOutageOfTheVoters(t *testing.T) {
 	withGroup(t, 3, func(t *testing.T, r *rig) {
 		term := r.hosts[0].lead("a")
 		for _, h := range r.hosts {
-			r.isolate(h, memnet.Reset)
+			r.isolate(h, memnet.Silent)
 		}
 		time.Sleep(time.Minute)
 		r.setPath(r.hosts[1], r.hosts[2], memnet.Intact)

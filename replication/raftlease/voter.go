@@ -24,7 +24,7 @@ type voter struct {
 	home    string // the address at which its state has run before this start
 
 	node atomic.Pointer[string] // see card.Node; nil: no node uses the lease
-	key  atomic.Int64           // of the last term that this process has renewed
+	key  atomic.Int64           // of the last term that this process has asked for or renewed
 	ttl  atomic.Int64           // the longest one in use, as a time.Duration: see findTTL
 
 	released   atomic.Int64 // the revision after the last release by this process; 0: there was none
@@ -268,6 +268,9 @@ func (v *voter) cardOf(s *session) *card {
 	}
 	state, _ := s.machine.get()
 	c.Leader, c.Revision, c.Members = s.leader(), state.Revision, s.members()
+	if state.Holder != nil && state.Holder.Key == v.key.Load() {
+		c.Holds = state.Epoch
+	}
 	reach := content.reach()
 	c.Progress = progress{Term: reach.Term, Index: min(s.raft.AppliedIndex(), reach.Index)}
 	memories := v.memories()

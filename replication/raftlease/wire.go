@@ -59,6 +59,7 @@ const (
 	kindRaft    kind = "raft"    // the connection is for Raft, to the voter To
 	kindRecall  kind = "recall"  // the newest state that it has, committed or not
 	kindRecover kind = "recover" // found the next generation
+	kindWitness kind = "witness" // its card, if the voter To of Group refuses its connections
 
 	// The leader of Group answers these. Another voter forwards them.
 	kindRead    kind = "read"
