@@ -17,9 +17,9 @@ type setup struct {
 }
 
 var (
-	threeWithEtcd   = setup{"etcd", 3, withEtcd, 10 * time.Second}
-	threeVoters     = setup{"voters", 3, withVoter, 4 * time.Second}
-	pairWithArbiter = setup{"arbiter", 2, withVoter, 4 * time.Second}
+	threeWithEtcd   = setup{"etcd", 3, withEtcd, 2 * time.Second}
+	threeVoters     = setup{"voters", 3, withVoter, 1500 * time.Millisecond}
+	pairWithArbiter = setup{"arbiter", 2, withVoter, 1500 * time.Millisecond}
 
 	voterSetups = []setup{threeVoters, pairWithArbiter}
 	allSetups   = []setup{threeWithEtcd, threeVoters, pairWithArbiter}
