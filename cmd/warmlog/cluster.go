@@ -46,11 +46,11 @@ several groups can share one etcd. The rest of docs/replication.md applies uncha
            --lease etcd://e1:2379,e2:2379,e3:2379 --init --admin-file admin --secret-file secret
   3. Check the result with this command, and remove --init.
 
-While etcd elects its own leader, which takes 1 to 2 s, the master cannot renew its lease. That
-must take less than 0.7 of --lease-ttl (default 10s), so with 3s also lower etcd's
---election-timeout. Before etcd 3.4.31 and 3.5.13, a stalled member can revoke the lease, which
-causes a needless fail-over. While etcd has no majority, no broker can be elected, but the
-master continues as long as its whole in-sync set follows it.
+While etcd elects its own leader, which takes 1 to 2 s, the master cannot renew its lease, but etcd
+extends it afterwards. Before etcd 3.4.31 and 3.5.13, a member that stalls for longer than
+--lease-ttl (default 2s) can revoke the lease, which causes a needless fail-over. While etcd has
+no majority, no broker can be elected, but the master continues as long as its whole in-sync set
+follows it.
 
 Restoring etcd
 

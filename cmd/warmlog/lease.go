@@ -73,7 +73,7 @@ func (f *leaseFlags) registerVoter(cmd *cobra.Command) {
 // registerTTL adds the flag of a command that can hold the lease.
 func (f *leaseFlags) registerTTL(cmd *cobra.Command) {
 	cmd.Flags().Var(typed.Duration(&f.ttl, 10*time.Second), "lease-ttl", "duration of the lease: the time until "+
-		"another broker replaces a failed master (default 1.5s with voters, 10s with etcd)")
+		"another broker replaces a silent master (default 1.5s with voters, 2s with etcd)")
 }
 
 // check parses the URL, if there is one, and refuses the flags that do not fit its lease.

@@ -223,8 +223,9 @@ func TestWatchSeesChangesByFewReadsIfEtcdReportsNone(t *testing.T) {
 
 func TestTimeoutKeepsTheReasonOfEarlierAttempts(t *testing.T) {
 	t.Parallel()
-	c, err := newClient(&Options{Endpoints: []string{"127.0.0.1:1"}, TTL: 3 * retryPause})
+	c, err := newClient(&Options{Endpoints: []string{"127.0.0.1:1"}, TTL: minTTL})
 	must(t, err)
+	c.limit = 3 * retryPause
 	defer c.Close()
 	attempts := 0
 	err = c.do(t.Context(), func(ctx context.Context) error {

@@ -33,18 +33,20 @@ type client struct {
 	clientv3.KV
 	clientv3.Lease
 	clientv3.Watcher
-	pool *pool
-	name string // for errors
-	ttl  time.Duration
+	pool  *pool
+	name  string // for errors
+	ttl   time.Duration
+	limit time.Duration // of a request with its repetitions
 }
 
 const (
-	retryPause      = 100 * time.Millisecond
-	minLoginTimeout = 5 * time.Second // outlasts an election in etcd
+	retryPause = 100 * time.Millisecond
+	minTimeout = 5 * time.Second // outlasts an election in etcd
 )
 
 func newClient(o *Options) (*client, error) {
 	c := &client{pool: new(pool), name: "etcd at " + strings.Join(o.Endpoints, ","), ttl: o.TTL}
+	c.limit = max(o.TTL, minTimeout)
 	if err := c.connect(o); err != nil {
 		_ = c.Close()
 		return nil, fmt.Errorf("%s: %w", c.name, err)
@@ -66,7 +68,7 @@ func (c *client) connect(o *Options) error {
 	c.KV = clientv3.NewKVFromKVClient(pb.NewKVClient(c.pool), nil)
 	c.Lease = lessor{clientv3.NewLeaseFromLeaseClient(pb.NewLeaseClient(c.pool), nil, o.TTL), c.pool}
 	c.Watcher = watcher{c.pool.members[0].etcd.Watcher, c.pool}
-	ctx, cancel := context.WithTimeout(context.Background(), max(o.TTL/2, minLoginTimeout))
+	ctx, cancel := context.WithTimeout(context.Background(), max(o.TTL/2, minTimeout))
 	defer cancel()
 	return c.pool.login(ctx)
 }
@@ -74,11 +76,11 @@ func (c *client) connect(o *Options) error {
 // Close closes all connections.
 func (c *client) Close() error { return c.pool.close() }
 
-// do repeats a request until etcd has answered it, for at most a TTL. An answer is success or an error of package
+// do repeats a request until etcd has answered it, for at most c.limit. An answer is success or an error of package
 // replication. All requests can be repeated, also if an earlier one took effect and its answer was lost. A
 // member that has no leader refuses them at once.
 func (c *client) do(ctx context.Context, request func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), c.ttl)
+	ctx, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), c.limit)
 	defer cancel()
 	var reason error
 	for {

@@ -22,12 +22,22 @@
 // is acknowledged only when the whole in-sync set has it, and only a member of that set can lead. As soon as it does, it
 // refuses records of earlier epochs.
 //
+// # Fail-over
+//
+// etcd ends a lease only when it expires or is revoked, and looks for expired ones twice a second. So a leader that is
+// killed costs as much as one that hangs or vanishes: the rest of its TTL, and up to half a second more. That is 1.5 to
+// 2.5 s with the default TTL of 2 s, which is the shortest that etcd grants with its default election timeout. A leader
+// that is stopped revokes its lease, and costs only that request and those of its successor.
+//
+// A leader renews its term after a quarter of the TTL, so the default outlasts a stall of etcd for a second.
+//
 // # Faulty members of etcd
 //
 // A request goes to the member that answered last, and after 50 ms without an answer to the next one, too. Watches run
 // at all members. So a member that is dead, hangs or is cut off from the others delays a request by 50 ms at most. If
-// it was etcd's leader, requests wait for etcd's election, by default for 1 to 2 s. A term outlasts that if it takes
-// less than seven tenths of the TTL. All this needs the address of each member, and not that of a load balancer.
+// it was etcd's leader, requests wait for etcd's election, by default for 1 to 2 s. The new leader of etcd extends all
+// leases, so that causes no fail-over. If the election takes more than seven tenths of the TTL, the master depends on
+// the promises of its slaves meanwhile. All this needs the address of each member, and not that of a load balancer.
 //
 // A member that comes back as a cluster of its own is ignored, and [Lease.Fault] names it. The right cluster is the one
 // that most endpoints belong to, or did when they last answered.

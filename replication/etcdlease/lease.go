@@ -20,7 +20,7 @@ type Options struct {
 	Endpoints []string // HOST:PORT of all of etcd's members; see [ParseURL]
 	Cluster   string   // as in [replication.Options]; the keys begin with /warmlog/CLUSTER/
 
-	// TTL is the time until another node can lead after the leader has failed, in whole seconds; 0: 10 s. etcd extends
+	// TTL is the time until another node can lead after the leader has failed, in whole seconds; 0: 2 s. etcd extends
 	// it to 1.5 of its election timeouts if it is shorter.
 	TTL time.Duration
 
@@ -33,8 +33,8 @@ type Options struct {
 func (o *Options) prefix() string { return "/warmlog/" + o.Cluster + "/" }
 
 const (
-	defaultTTL = 10 * time.Second
-	minTTL     = 2 * time.Second
+	minTTL     = 2 * time.Second // the shortest lease that etcd grants with its default election timeout
+	defaultTTL = minTTL
 )
 
 // Lease elects the leader of one cluster.
@@ -56,7 +56,8 @@ type Lease struct {
 
 var _ replication.Lease = (*Lease)(nil)
 
-// Open returns a Lease. Its methods repeat a request until etcd has answered, for the duration of a TTL at most.
+// Open returns a Lease. Its methods repeat a request until etcd has answered, for a TTL at most, or for 5 s if that is
+// longer.
 func Open(o Options) (*Lease, error) {
 	o.TTL = cmp.Or(o.TTL, defaultTTL)
 	switch {

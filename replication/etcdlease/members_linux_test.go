@@ -133,7 +133,7 @@ func BenchmarkFaultyMember(b *testing.B) {
 	}
 	c := etcdtest.StartCluster(b, "--heartbeat-interval", "100", "--election-timeout", "1000", "--bcrypt-cost", "10")
 	c.Members[0].EnableAuth()
-	for _, ttl := range []time.Duration{3 * time.Second, 10 * time.Second} {
+	for _, ttl := range []time.Duration{2 * time.Second, 10 * time.Second} {
 		for _, fault := range memberFaults() {
 			b.Run(fmt.Sprintf("%v/%s", ttl, fault.name), func(b *testing.B) {
 				least, longest := ttl, time.Duration(0)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/testing/etcdtest"
+	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/replication/etcdlease"
@@ -72,5 +73,30 @@ func TestPausedLeaderFindsItsTermOver(t *testing.T) {
 	waitfor.Return(t, "the report after the pause", func() { lines.Scan() })
 	if lines.Text() != "over true true" {
 		t.Errorf("after the pause: %s", lines.Text())
+	}
+}
+
+// A paused etcd is a harder case than a stalled disk, with which it would still renew leases.
+func TestDefaultTermIsTheShortestAndOutlastsAStallOfASecond(t *testing.T) {
+	long.Slow(t)
+	t.Parallel()
+	s := etcdtest.Start(t)
+	l, err := etcdlease.Open(etcdlease.Options{Endpoints: []string{s.Address}, Cluster: "test"})
+	must(t, err)
+	defer l.Close()
+	a := &node{Lease: l, t: t, Member: member("a")}
+	candidate := replication.Candidate{Member: a.Member, Revision: a.look().Revision, Replace: true}
+	term, err := a.Acquire(t.Context(), candidate)
+	must(t, err)
+	left := time.Until(term.Until)
+	if left > 2*time.Second {
+		t.Fatalf("the term lasts %v", left)
+	}
+	time.Sleep(left / 4) // the stall begins when the renewal is due
+	s.Pause()
+	defer time.AfterFunc(time.Second, s.Resume).Stop()
+	// A busy machine can prolong the stall beyond the term.
+	if _, err := a.Renew(t.Context(), term); err != nil && time.Now().Before(term.Until) {
+		t.Errorf("the renewal has failed: %v", err)
 	}
 }
