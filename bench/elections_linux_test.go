@@ -37,7 +37,7 @@ const (
 //
 // The nodes first rest for 5 s, in which the master's voter takes the lead. In the rows "disk" they share the temporary
 // directory, and in the rows "volume" each has a cloud volume. max-renewal-ms is the longest call of Renew: the closer
-// it is to the 4 s of a term, the more likely is an election. max-pause-ms is the longest time for which a writer had
+// it is to the 1.5 s of a term, the more likely is an election. max-pause-ms is the longest time for which a writer had
 // no acknowledgement. A slave that leaves the in-sync set and returns counts twice. Retention keeps 1 GiB at each node,
 // so a run of any length takes about 6 GiB of the temporary directory, or 12 GiB of memory for the volumes.
 func BenchmarkElections(b *testing.B) {
