@@ -6,7 +6,8 @@
 //
 // Benchmarks start it with disktest.NewVolume, as root. Its first line of output is "mounted DIRECTORY", or
 // "needs ..." if the machine lacks something. The disk begins without limits. Each line of input sets them, as
-// "REQUESTS BYTES" a second, and is answered with "ok". A limit of 0 is no limit.
+// "REQUESTS BYTES" a second, and is answered with "ok". A limit of 0 is no limit. The line "stall DURATION" instead
+// delays all further requests by that time.
 //
 // At the end of its input the program removes all that it has created. So it also cleans up after a benchmark that was
 // killed.
@@ -19,7 +20,9 @@ import (
 	"log"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
+	"time"
 )
 
 // need is an error that names what the machine lacks.
@@ -41,23 +44,38 @@ func main() {
 		err = nil
 	} else if err == nil {
 		fmt.Println("mounted", v.ext4Dir())
-		err = readLimits(&v.queue)
+		err = readCommands(&v.queue)
 	}
 	if err := errors.Join(err, v.remove()); err != nil {
 		log.Fatal("volume: ", err)
 	}
 }
 
-// readLimits applies each line of the input to the queue.
-func readLimits(q *queue) error {
+// readCommands applies each line of the input to the queue.
+func readCommands(q *queue) error {
 	lines := bufio.NewScanner(os.Stdin)
 	for lines.Scan() {
-		var l limits
-		if _, err := fmt.Sscanln(lines.Text(), &l.requests, &l.bytes); err != nil {
-			return fmt.Errorf("limits %q are not REQUESTS BYTES: %w", lines.Text(), err)
+		if err := apply(q, lines.Text(), time.Now()); err != nil {
+			return fmt.Errorf("%q is neither REQUESTS BYTES nor stall DURATION: %w", lines.Text(), err)
 		}
-		q.setLimits(l)
 		fmt.Println("ok")
 	}
 	return lines.Err()
+}
+
+func apply(q *queue, line string, now time.Time) error {
+	if text, isStall := strings.CutPrefix(line, "stall "); isStall {
+		d, err := time.ParseDuration(text)
+		if err != nil {
+			return err
+		}
+		q.stall(now, d)
+		return nil
+	}
+	var l limits
+	if _, err := fmt.Sscanln(line, &l.requests, &l.bytes); err != nil {
+		return err
+	}
+	q.setLimits(l)
+	return nil
 }

@@ -37,6 +37,13 @@ func (q *queue) setLimits(l limits) {
 	q.limits = l
 }
 
+// stall occupies the disk for a duration, after the requests that it has accepted.
+func (q *queue) stall(now time.Time, d time.Duration) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.last = now.Add(max(0, q.last.Sub(now)) + d)
+}
+
 // add appends a request, and returns the time of its completion.
 func (q *queue) add(now time.Time, bytes int) time.Time {
 	q.mu.Lock()

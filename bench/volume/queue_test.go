@@ -26,3 +26,19 @@ func TestRequestsShareBothLimits(t *testing.T) {
 		}
 	}
 }
+
+func TestStallDelaysLaterRequests(t *testing.T) {
+	var q queue
+	began := time.Now()
+	for _, line := range []string{"1000 0", "stall 1s"} {
+		if err := apply(&q, line, began); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got, want := q.add(began.Add(time.Second/2), 1).Sub(began), time.Second+time.Millisecond; got != want {
+		t.Errorf("the request is complete at %v, want %v", got, want)
+	}
+	if apply(&q, "stall long", began) == nil {
+		t.Error("a stall without a duration is accepted")
+	}
+}

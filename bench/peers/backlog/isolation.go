@@ -15,6 +15,7 @@ import (
 	"runtime/debug"
 	"syscall"
 
+	"github.com/warmlog/warmlog/bench/peers/internal/cloudvolume"
 	"github.com/warmlog/warmlog/internal/testing/memgroup"
 	"golang.org/x/sys/unix"
 )
@@ -123,18 +124,18 @@ func (j job) perform(ctx context.Context) (phases []phase, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(home)) }()
-	v, err := mountVolume(j.Programs.Volume)
+	v, err := cloudvolume.Mount(j.Programs.Volume)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, v.remove()) }()
+	defer func() { err = errors.Join(err, v.Remove()) }()
 	group, err := memgroup.New(d.memory)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, group.Remove()) }()
 
-	s := site{j.Programs, home, filepath.Join(v.dir, "data"), netip.MustParseAddrPort("127.0.0.1:10911")}
+	s := site{j.Programs, home, filepath.Join(v.Dir, "data"), netip.MustParseAddrPort("127.0.0.1:10911")}
 	t := trial{plan: fullPlan, driver: d, site: s, disk: v, env: []string{group.Env()}}
 	t.writeback = j.Writeback && !d.syncs
 	return t.run(ctx, j.Rows)

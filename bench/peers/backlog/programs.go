@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 
+	"github.com/warmlog/warmlog/bench/peers/internal/cloudvolume"
 	"github.com/warmlog/warmlog/internal/testing/testproc"
 )
 
@@ -19,8 +20,7 @@ type programs struct {
 // buildPrograms builds the Go programs into a directory, and lets Maven download the Java libraries. A run cannot do
 // that, because it has no network.
 func buildPrograms(ctx context.Context, checkout, dir string, systems []system) (p programs, err error) {
-	p.Volume = filepath.Join(dir, "volume")
-	if err := testproc.BuildFrom(filepath.Join(checkout, "bench/volume"), ".", p.Volume); err != nil {
+	if p.Volume, err = cloudvolume.Build(dir); err != nil {
 		return programs{}, err
 	}
 	for _, s := range systems {

@@ -42,6 +42,12 @@ const (
 	followingGroup = "following"
 )
 
+// disk holds the files of a broker. Outside of tests it is a cloud volume.
+type disk interface {
+	Transferred() (read, written int64, err error)
+	Sync() error
+}
+
 // trial is one run of a broker, from its start with an empty directory to its last row.
 type trial struct {
 	plan      plan
@@ -184,7 +190,7 @@ func (t *trial) measure(ctx context.Context, rows []row) (phases []phase, err er
 func (t *trial) fill(ctx context.Context, s shape) error {
 	bytes := t.plan.backlog*int64(s.topics) + t.plan.margin
 	more := func(n int, _ time.Time) bool { return int64(n)*int64(s.body) < bytes }
-	_, writtenBefore, err := t.disk.transferred()
+	_, writtenBefore, err := t.disk.Transferred()
 	if err != nil {
 		return err
 	}
@@ -192,10 +198,10 @@ func (t *trial) fill(ctx context.Context, s shape) error {
 	if err := t.producers.pace(ctx, t.plan.fillRate/s.body, fillInFlight, more, func(time.Time) {}); err != nil {
 		return err
 	}
-	if err := errors.Join(t.awaitFollower(ctx), t.disk.sync()); err != nil {
+	if err := errors.Join(t.awaitFollower(ctx), t.disk.Sync()); err != nil {
 		return err
 	}
-	_, written, err := t.disk.transferred()
+	_, written, err := t.disk.Transferred()
 	log.Printf("filled %s with %d MB in %.0f s; the disk has written %d MB",
 		s, bytes/1e6, time.Since(began).Seconds(), (written-writtenBefore)/1e6)
 	return err
@@ -228,7 +234,7 @@ func (t *trial) measureRow(ctx context.Context, r row, lead time.Duration) (p ph
 // readBacklog lets the group of a row read until it has its backlog, or the time of the row is over. It returns a phase
 // without the times of sends.
 func (t *trial) readBacklog(ctx context.Context, r row) (phase, error) {
-	readBefore, _, err := t.disk.transferred()
+	readBefore, _, err := t.disk.Transferred()
 	if err != nil {
 		return phase{}, err
 	}
@@ -254,7 +260,7 @@ func (t *trial) readBacklog(ctx context.Context, r row) (phase, error) {
 
 	// Take the figures first, because a client may need time to close its connection.
 	elapsed, bytes := time.Since(began), received.Load()
-	read, _, err := t.disk.transferred()
+	read, _, err := t.disk.Transferred()
 	stop()
 	consumer.Wait()
 	p := phase{Length: toSeconds(elapsed), Backlog: toRate(bytes, elapsed), DiskReads: toRate(read-readBefore, elapsed)}

@@ -33,8 +33,8 @@ func must(t *testing.T, err error) {
 // plainDisk stands for the disk of the temporary directory.
 type plainDisk struct{}
 
-func (plainDisk) transferred() (read, written int64, err error) { return 0, 0, nil }
-func (plainDisk) sync() error                                   { return nil }
+func (plainDisk) Transferred() (read, written int64, err error) { return 0, 0, nil }
+func (plainDisk) Sync() error                                   { return nil }
 
 // tinyTrial needs no root: its broker has neither a volume nor a memory limit.
 func tinyTrial(t *testing.T, d driver, p programs) *trial {

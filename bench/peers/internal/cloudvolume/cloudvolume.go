@@ -1,4 +1,5 @@
-package main
+// Package cloudvolume mounts the simulated cloud volumes of bench/volume for the comparisons. That needs root.
+package cloudvolume
 
 import (
 	"bufio"
@@ -7,24 +8,20 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/warmlog/warmlog/internal/testing/backlog"
+	"github.com/warmlog/warmlog/internal/testing/fixtures"
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 	"golang.org/x/sys/unix"
 )
 
-// disk holds the files of a broker.
-type disk interface {
-	// transferred returns the bytes that the device has read and written so far.
-	transferred() (read, written int64, err error)
-	// sync writes all dirty pages.
-	sync() error
-}
-
-// volume is a cloud volume that the program in bench/volume serves.
-type volume struct {
-	dir    string // the mount point
+// Volume is a cloud volume that the program in bench/volume serves.
+type Volume struct {
+	Dir    string // the mount point
 	device string // its directory in sysfs
 
 	formerReadAhead []byte // the setting of the loop device before the run
@@ -34,9 +31,17 @@ type volume struct {
 	answers *bufio.Scanner
 }
 
-// mountVolume returns an empty volume with the limits of a basic cloud volume. The caller must remove it.
-func mountVolume(program string) (*volume, error) {
-	v := &volume{program: exec.Command(program)}
+// Build writes the program that serves a volume to a directory, and returns its path.
+func Build(dir string) (program string, err error) {
+	if program, err = filepath.Abs(filepath.Join(dir, "volume")); err != nil {
+		return "", err
+	}
+	return program, testproc.BuildFrom(filepath.Join(fixtures.Checkout(), "bench/volume"), ".", program)
+}
+
+// Mount returns an empty volume with the limits of a basic cloud volume. The caller must remove it.
+func Mount(program string) (*Volume, error) {
+	v := &Volume{program: exec.Command(program)}
 	v.program.Stderr = os.Stderr
 	// Ctrl-C must not reach the commands with which the program mounts the volume.
 	v.program.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -52,18 +57,18 @@ func mountVolume(program string) (*volume, error) {
 		return nil, err
 	}
 	if err := v.configure(); err != nil {
-		return nil, errors.Join(fmt.Errorf("mount the volume: %w", err), v.remove())
+		return nil, errors.Join(fmt.Errorf("mount the volume: %w", err), v.Remove())
 	}
 	return v, nil
 }
 
-func (v *volume) configure() error {
+func (v *Volume) configure() error {
 	v.answers.Scan()
 	dir, isMounted := strings.CutPrefix(v.answers.Text(), "mounted ")
 	if !isMounted {
 		return fmt.Errorf("bench/volume has answered %q", v.answers.Text())
 	}
-	v.dir = dir
+	v.Dir = dir
 	var st unix.Stat_t
 	if err := unix.Stat(dir, &st); err != nil {
 		return fmt.Errorf("stat %s: %w", dir, err)
@@ -76,28 +81,35 @@ func (v *volume) configure() error {
 	if err := unix.Mount("", dir, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_NOATIME, ""); err != nil {
 		return fmt.Errorf("set noatime on %s: %w", dir, err)
 	}
-	if _, err := fmt.Fprintln(v.input, backlog.VolumeRequests, backlog.VolumeBytes); err != nil {
+	return v.command(fmt.Sprint(backlog.VolumeRequests, backlog.VolumeBytes))
+}
+
+// Stall delays all further requests by a duration. It returns when the stall has begun.
+func (v *Volume) Stall(d time.Duration) error { return v.command("stall " + d.String()) }
+
+func (v *Volume) command(line string) error {
+	if _, err := fmt.Fprintln(v.input, line); err != nil {
 		return err
 	}
 	if !v.answers.Scan() {
-		return errors.New("bench/volume has not confirmed the limits")
+		return fmt.Errorf("bench/volume has not confirmed %q", line)
 	}
 	return nil
 }
 
-func (v *volume) readAheadFile() string { return v.device + "/queue/read_ahead_kb" }
+func (v *Volume) readAheadFile() string { return v.device + "/queue/read_ahead_kb" }
 
 // setReadAhead gives the volume the default read-ahead of Linux. A loop device can have twenty times as much. A broker
 // that reads 20 files then queues 50 MB at the disk, and each other request waits 400 ms for them.
-func (v *volume) setReadAhead() (err error) {
+func (v *Volume) setReadAhead() (err error) {
 	if v.formerReadAhead, err = os.ReadFile(v.readAheadFile()); err != nil {
 		return err
 	}
 	return os.WriteFile(v.readAheadFile(), []byte("128"), 0)
 }
 
-// remove waits until the program has unmounted the volume. It never kills the program: the loop device would hang.
-func (v *volume) remove() error {
+// Remove waits until the program has unmounted the volume. It never kills the program: the loop device would hang.
+func (v *Volume) Remove() error {
 	var restored error
 	if v.formerReadAhead != nil { // the next user of the loop device would inherit the setting
 		restored = os.WriteFile(v.readAheadFile(), v.formerReadAhead, 0)
@@ -108,8 +120,9 @@ func (v *volume) remove() error {
 	return nil
 }
 
-// transferred implements [disk]. Source: Documentation/block/stat.rst of Linux.
-func (v *volume) transferred() (read, written int64, err error) {
+// Transferred returns the bytes that the device has read and written so far.
+// Source: Documentation/block/stat.rst of Linux.
+func (v *Volume) Transferred() (read, written int64, err error) {
 	path := v.device + "/stat"
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -123,7 +136,12 @@ func (v *volume) transferred() (read, written int64, err error) {
 	return read * sector, written * sector, nil
 }
 
-// sync implements [disk].
-func (v *volume) sync() error {
-	return withFile(v.dir, func(f *os.File) error { return unix.Syncfs(int(f.Fd())) })
+// Sync writes all dirty pages.
+func (v *Volume) Sync() error {
+	f, err := os.Open(v.Dir)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return os.NewSyscallError("syncfs", unix.Syncfs(int(f.Fd())))
 }
