@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"syscall"
 	"time"
@@ -17,6 +16,8 @@ const (
 	defaultSettle = 2 * time.Second
 	// defaultWatch outlasts the term and the DeadAfter of warmlog, whose ends could cause a second pause.
 	defaultWatch = 6 * time.Second
+	// defaultRest gives both subjects about the same load, and leaves them the processor time to react to a fault.
+	defaultRest = 20 * time.Millisecond
 	// recoveredAfter is the number of acknowledgements which shows that a cluster works again.
 	recoveredAfter = 8 * manyWriters
 	// maxAttempts limits the clusters that one round starts if their roles change before the fault.
@@ -106,17 +107,21 @@ func (b *bench) outages(f fault) func(subject) ([]outage, error) {
 }
 
 // outage measures a fault at a new cluster.
-func (b *bench) outage(s subject, f fault) (_ outage, err error) {
-	dir, err := os.MkdirTemp(b.dir, "")
-	if err != nil {
-		return outage{}, err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	g := newProcessGroup()
-	defer g.close()
-	if err := g.start(replicaPlace{Subject: s.name, Dir: dir, Apart: f.target == coordinatingFollower}); err != nil {
-		return outage{}, err
-	}
+func (b *bench) outage(s subject, f fault) (o outage, err error) {
+	err = b.onLocalDisk(func(d disks) error {
+		g := newProcessGroup(clusterLimit)
+		defer g.close()
+		place := replicaPlace{Subject: s.name, Apart: f.target == coordinatingFollower, Rest: b.rest}
+		if err := g.start(place, d); err != nil {
+			return err
+		}
+		o, err = b.inflict(g, f)
+		return err
+	})
+	return o, err
+}
+
+func (b *bench) inflict(g *processGroup, f fault) (outage, error) {
 	r, victim, err := b.prepare(g, f.target)
 	if err != nil {
 		return outage{}, err
@@ -148,8 +153,9 @@ func (b *bench) prepare(g *processGroup, t target) (now roles, victim int, err e
 	if err := g.awaitAcknowledgements(recoveredAfter); err != nil {
 		return now, 0, err
 	}
-	// A pause depends on the time since the last renewal or heartbeat, which both subjects send once a second.
-	time.Sleep(b.settle + rand.N(time.Second))
+	if err := g.sleep(b.settlingTime()); err != nil {
+		return now, 0, err
+	}
 	if now, err = g.awaitRoles(); err != nil {
 		return now, 0, err
 	}
@@ -159,6 +165,10 @@ func (b *bench) prepare(g *processGroup, t target) (now roles, victim int, err e
 	}
 	return now, victim, nil
 }
+
+// settlingTime is random, because a pause depends on the time since the last renewal or heartbeat. Both subjects send
+// those at least once a second.
+func (b *bench) settlingTime() time.Duration { return b.settle + jitter(min(b.settle, time.Second)) }
 
 // arrange lets the leader step down until a process is the target.
 func arrange(g *processGroup, t target) (r roles, err error) {

@@ -15,6 +15,7 @@ var faults = []fault{
 	{"pause after a coordinating follower is killed", coordinatingFollower, syscall.SIGKILL},
 	{"pause after a coordinating follower hangs", coordinatingFollower, syscall.SIGSTOP},
 	{"pause after the leader is killed", theLeader, syscall.SIGKILL},
+	{"pause after the leader hangs", theLeader, syscall.SIGSTOP},
 	{"pause after SIGTERM to the leader", theLeader, syscall.SIGTERM},
 }
 

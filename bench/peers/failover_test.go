@@ -13,27 +13,29 @@ func TestMain(m *testing.M) {
 }
 
 func TestAppendsGoOnAfterAFault(t *testing.T) {
-	for _, c := range []struct {
-		fault
-		atLeast time.Duration
-	}{
-		// Neither subject can notice a kill within a second. A shorter pause would be that between ordinary appends.
-		{fault{"leader killed", theLeader, syscall.SIGKILL}, time.Second},
-		{fault{"leader terminated", theLeader, syscall.SIGTERM}, 0},
-		{fault{"coordinator hangs", coordinatingFollower, syscall.SIGSTOP}, 0},
+	for _, c := range []fault{
+		{"leader killed", theLeader, syscall.SIGKILL},
+		{"leader hangs", theLeader, syscall.SIGSTOP},
+		{"leader terminated", theLeader, syscall.SIGTERM},
+		{"coordinator hangs", coordinatingFollower, syscall.SIGSTOP},
 	} {
+		var atLeast time.Duration
+		if c.target == theLeader && c.signal == syscall.SIGSTOP {
+			// Only a timeout reveals this fault. A shorter pause would be that between ordinary appends.
+			atLeast = time.Second / 2
+		}
 		for _, s := range subjects {
 			if s.openReplica == nil {
 				continue
 			}
 			t.Run(s.name+" "+c.name, func(t *testing.T) {
 				t.Parallel()
-				b := bench{dir: t.TempDir()}
-				rounds, err := b.outages(c.fault)(s)
+				b := bench{dir: t.TempDir(), rest: defaultRest}
+				rounds, err := b.outages(c)(s)
 				if err != nil {
 					t.Fatal(err)
 				}
-				if o := rounds[0]; o.pause <= c.atLeast || o.acknowledged < 2*recoveredAfter || o.lost > 0 {
+				if o := rounds[0]; o.pause <= atLeast || o.acknowledged < 2*recoveredAfter || o.lost > 0 {
 					t.Errorf("the outage is %+v", o)
 				}
 			})
@@ -67,17 +69,17 @@ func TestFaultHitsOnlyItsTarget(t *testing.T) {
 
 func TestLedgerFindsPausesFailuresAndLosses(t *testing.T) {
 	var l ledger
-	l.note(appendResult{Number: 1, Error: "before the fault"}, time.Unix(0, 0))
-	l.note(appendResult{Number: 2, Took: time.Minute}, time.Unix(60, 0))
-	l.noteFault()
-	l.note(appendResult{Number: 3, Error: "first"}, time.Unix(61, 0))
-	l.note(appendResult{Number: 4, Error: "second"}, time.Unix(62, 0))
-	l.note(appendResult{Number: 5}, time.Unix(63, 0))
-	want := outage{pause: 3 * time.Second, acknowledged: 2, failed: 2, lost: 1, firstError: "first"}
+	l.note(appendResult{Number: 1, Ended: time.Unix(0, 0), Error: "before the fault"})
+	l.noteFault(time.Unix(60, 1))
+	l.note(appendResult{Number: 3, Ended: time.Unix(61, 0), Error: "first"})
+	l.note(appendResult{Number: 4, Ended: time.Unix(62, 0), Error: "second"})
+	l.note(appendResult{Number: 5, Ended: time.Unix(63, 0), Omitted: 7})
+	l.note(appendResult{Number: 2, Ended: time.Unix(60, 0), Took: time.Minute}) // a late report
+	want := outage{pause: 3 * time.Second, acknowledged: 9, failed: 2, lost: 1, firstError: "first"}
 	if got := l.outage([]int{5, 5, 3}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
-	l.note(appendResult{Number: 6, Took: 4 * time.Second}, time.Unix(64, 0))
+	l.note(appendResult{Number: 6, Ended: time.Unix(64, 0), Took: 4 * time.Second})
 	if got := l.outage(nil).pause; got != 4*time.Second {
 		t.Errorf("the pause is %v, although one writer has waited for 4s", got)
 	}

@@ -48,6 +48,8 @@ func (r *jetReplica) leads() bool {
 	return r.servers[0].JetStreamIsStreamLeader(server.DEFAULT_GLOBAL_ACCOUNT, topic)
 }
 
+func (r *jetReplica) epoch() int64 { return 0 }
+
 func (r *jetReplica) coordinates(context.Context) bool { return r.servers[0].JetStreamIsLeader() }
 
 func (r *jetReplica) whole(ctx context.Context) bool {

@@ -10,45 +10,47 @@ import (
 // A ledger collects the appends of all processes in one round. Pauses and failures count from the fault on, whereas
 // the log must also keep the records from before it.
 type ledger struct {
-	mu           sync.Mutex // guards all fields
-	acknowledged []int      // the numbers of the records
-	last         time.Time  // of an acknowledgement
-	faulted      bool
-	cost         outage
+	mu      sync.Mutex // guards all fields
+	appends []appendResult
+	fault   time.Time
 }
 
-func (l *ledger) noteFault() {
+func (l *ledger) noteFault(at time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.faulted = true
+	l.fault = at
 }
 
-func (l *ledger) note(a appendResult, at time.Time) {
+func (l *ledger) note(a appendResult) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if a.Error != "" {
-		if l.faulted {
-			l.cost.failed++
-			l.cost.firstError = cmp.Or(l.cost.firstError, a.Error)
-		}
-		return
-	}
-	if l.faulted {
-		// The gap alone would miss a writer that waits while the others go on.
-		l.cost.pause = max(l.cost.pause, at.Sub(l.last), a.Took)
-	}
-	l.acknowledged, l.last = append(l.acknowledged, a.Number), at
+	l.appends = append(l.appends, a)
 }
 
-// outage compares the acknowledged records with the numbers of those that the log has.
-func (l *ledger) outage(stored []int) outage {
+// outage sums up the appends, and compares the acknowledged ones with the numbers of the records that the log has.
+func (l *ledger) outage(stored []int) (o outage) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	stored = slices.Sorted(slices.Values(stored))
-	o := l.cost
-	o.acknowledged = len(l.acknowledged)
-	for _, n := range l.acknowledged {
-		if _, found := slices.BinarySearch(stored, n); !found {
+	// The reports of different processes can overtake each other.
+	slices.SortFunc(l.appends, func(a, b appendResult) int { return a.Ended.Compare(b.Ended) })
+	var last time.Time // of an acknowledgement
+	for _, a := range l.appends {
+		counts := a.Ended.After(l.fault)
+		if a.Error != "" {
+			if counts {
+				o.failed++
+				o.firstError = cmp.Or(o.firstError, a.Error)
+			}
+			continue
+		}
+		if counts {
+			// The gap alone would miss a writer that waits while the others go on.
+			o.pause = max(o.pause, a.Ended.Sub(cmp.Or(last, l.fault)), a.Took)
+		}
+		last = a.Ended
+		o.acknowledged += 1 + a.Omitted
+		if _, found := slices.BinarySearch(stored, a.Number); !found {
 			o.lost++
 		}
 	}

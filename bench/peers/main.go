@@ -23,14 +23,17 @@ type bench struct {
 	memory             memory
 	pauses             bool           // the table of faults follows the first one
 	settle, watch      time.Duration  // for which the writers work before a fault, and after that of a follower
+	rest               time.Duration  // of a writer between two appends at most, in the rounds of faults
+	load               time.Duration  // of the check with full load
 	rows, stores       *regexp.Regexp // nil: all
 
-	fixtures map[fixtureKey]*fixture
+	fixtures      map[fixtureKey]*fixture
+	volumeProgram string // empty until it is built
 }
 
 func main() {
 	becomeReplica()
-	b := bench{memory: warm, settle: defaultSettle}
+	b := bench{memory: warm}
 	flag.IntVar(&b.logMiB, "log", 64, "size of each log in `MiB`")
 	flag.IntVar(&b.rounds, "rounds", 5, "number of rounds")
 	flag.DurationVar(&b.appendTime, "append-time", 150*time.Millisecond, "time limit for the appends of a subject in a round")
@@ -39,6 +42,9 @@ func main() {
 	flag.StringVar(&b.format, "format", "svg", "format of the plots: svg or png")
 	flag.Var(&b.memory, "memory", "`state` of the free memory before appends: warm, idle or cold")
 	flag.BoolVar(&b.pauses, "pauses", true, "measure the pauses after faults, which takes two minutes for each round")
+	flag.DurationVar(&b.settle, "settle", defaultSettle, "shortest time for which the writers work before a fault")
+	flag.DurationVar(&b.rest, "rest", defaultRest, "longest rest of a writer between two appends, around a fault")
+	flag.DurationVar(&b.load, "load", 10*time.Minute, "duration of the row \"check: full load\"")
 	flag.DurationVar(&b.watch, "watch", defaultWatch, "shortest time for which appends go on after a follower's fault")
 	flag.Func("rows", "measure only the rows that match a `regexp`, and draw no plots", compile(&b.rows))
 	flag.Func("stores", "measure only the subjects that match a `regexp`, and draw no plots", compile(&b.stores))
@@ -70,6 +76,9 @@ func (b *bench) run(out io.Writer) (err error) {
 	rows, err := b.table(out)
 	if err == nil {
 		err = b.faultTable(out)
+	}
+	if err == nil {
+		err = b.checkTable(out)
 	}
 	if err != nil || b.plots == "" || b.rows != nil || b.stores != nil {
 		return err

@@ -8,14 +8,13 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/testing/testport"
 )
 
@@ -39,9 +38,9 @@ type process struct {
 	ended    chan struct{} // closed when the ledger has all its appends
 }
 
-func newProcessGroup() *processGroup {
+func newProcessGroup(lifetime time.Duration) *processGroup {
 	ctx, cancel := context.WithCancelCause(context.Background())
-	limit := time.AfterFunc(clusterLimit, func() { cancel(fmt.Errorf("the round has taken %v", clusterLimit)) })
+	limit := time.AfterFunc(lifetime, func() { cancel(fmt.Errorf("the round has taken %v", lifetime)) })
 	return &processGroup{ctx: ctx, cancel: cancel, limit: limit}
 }
 
@@ -51,8 +50,8 @@ func (g *processGroup) close() {
 	g.running.Wait()
 }
 
-// start starts all replicas. It gives each of them an index, an address, and a directory below that of the place.
-func (g *processGroup) start(place replicaPlace) error {
+// start starts all replicas. It gives each of them an index, an address, and its directory.
+func (g *processGroup) start(place replicaPlace, d disks) error {
 	for range replicas {
 		address, release, err := testport.Reserve()
 		if err != nil {
@@ -63,7 +62,7 @@ func (g *processGroup) start(place replicaPlace) error {
 	}
 	for i := range replicas {
 		own := place
-		own.Index, own.Dir = i, filepath.Join(place.Dir, strconv.Itoa(i))
+		own.Index, own.Dir = i, d.dirs[i]
 		if err := g.startProcess(own); err != nil {
 			return err
 		}
@@ -115,9 +114,9 @@ func (g *processGroup) receive(p *process, output io.Reader) error {
 			p.answers <- r.Answer
 			continue
 		}
-		g.ledger.note(*r.Append, time.Now())
+		g.ledger.note(*r.Append)
 		if r.Append.Error == "" && !p.isHit.Load() {
-			g.progress.Add(1)
+			g.progress.Add(int64(1 + r.Append.Omitted))
 		}
 	}
 }
@@ -181,10 +180,25 @@ func (g *processGroup) awaitAcknowledgements(n int64) error {
 	})
 }
 
+// sleep ends early, with an error, if a replica fails.
+func (g *processGroup) sleep(d time.Duration) error {
+	wake.Pause(g.ctx, d)
+	return context.Cause(g.ctx)
+}
+
+// epoch returns the latest epoch of all replicas.
+func (g *processGroup) epoch() (latest int64, err error) {
+	states, err := g.askAll(tellState)
+	for _, s := range states {
+		latest = max(latest, s.Epoch)
+	}
+	return latest, err
+}
+
 func (g *processGroup) hit(index int, signal syscall.Signal) error {
 	p := g.processes[index]
 	p.isHit.Store(true)
-	g.ledger.noteFault()
+	g.ledger.noteFault(time.Now())
 	return p.cmd.Process.Signal(signal)
 }
 

@@ -22,18 +22,21 @@ import (
 const replicaVariable = "WARMLOG_PEERS_REPLICA"
 
 const (
-	// maxRest limits the random time between two appends of a writer. The rests give both subjects about the same
-	// load, and leave them the processor time to react to a fault.
-	maxRest = 20 * time.Millisecond
 	// appendLimit is longer than the default timeout of an append in either subject.
 	appendLimit = 10 * time.Second
-	// leadPoll is how often a follower checks whether it has become the leader.
-	leadPoll = 2 * time.Millisecond
+	// leadPoll is how often a follower checks whether it has become the leader. It adds to the pause that is measured.
+	leadPoll = 500 * time.Microsecond
+	// Under full load, a report for each append would take much of the processor. So a process reports only one of
+	// reportEvery acknowledgements, and those that took longer than slowAppend.
+	reportEvery = 256
+	slowAppend  = 20 * time.Millisecond
 )
 
 // A replica is one of three members of a cluster that elects its leader, with default timeouts.
 type replica interface {
 	leads() bool
+	// epoch grows with each election of a leader. It is 0 if the subject does not report that.
+	epoch() int64
 	// coordinates reports whether this process leads the voters, or the meta group.
 	coordinates(ctx context.Context) bool
 	// whole reports, at the leader, whether all replicas keep up.
@@ -53,8 +56,10 @@ type replicaPlace struct {
 	Subject   string
 	Dir       string
 	Index     int
-	Addresses []string // at which the replicas elect their leader
-	Apart     bool     // the role of the coordinator must not move to the leader
+	Addresses []string      // at which the replicas elect their leader
+	Apart     bool          // the role of the coordinator must not move to the leader
+	Rest      time.Duration // limits the random time between two appends of a writer
+	FullLoad  bool          // the replica deletes old records, and reports only a sample of its appends
 }
 
 // A command goes to the process of a replica, which reports one answer.
@@ -75,9 +80,11 @@ type report struct {
 }
 
 type appendResult struct {
-	Number int // of the record; unique among all processes
-	Took   time.Duration
-	Error  string `json:",omitzero"`
+	Number  int // of the record; unique among all processes
+	Ended   time.Time
+	Took    time.Duration
+	Omitted int    `json:",omitzero"` // earlier acknowledgements without a report of their own
+	Error   string `json:",omitzero"`
 }
 
 type answer struct {
@@ -86,7 +93,10 @@ type answer struct {
 	Error  string
 }
 
-type replicaState struct{ Leads, Coordinates, Whole bool }
+type replicaState struct {
+	Leads, Coordinates, Whole bool
+	Epoch                     int64
+}
 
 // becomeReplica does not return if the environment asks for a replica.
 func becomeReplica() {
@@ -119,7 +129,7 @@ func runReplica() error {
 			commands <- c
 		}
 	}()
-	d := replicaDriver{replica: r, index: place.Index}
+	d := replicaDriver{replica: r, place: place}
 	for {
 		select {
 		case c := <-commands:
@@ -141,8 +151,9 @@ func (r report) print() {
 // A replicaDriver uses the replica of this process as the commands say.
 type replicaDriver struct {
 	replica
-	index    int
+	place    replicaPlace
 	appends  atomic.Int64
+	omitted  atomic.Int64 // acknowledgements since the last report
 	stopping atomic.Bool
 	writers  sync.WaitGroup
 }
@@ -152,6 +163,7 @@ func (d *replicaDriver) execute(ctx context.Context, c command) (a answer) {
 	case tellState:
 		leads := d.leads()
 		a.State = replicaState{Leads: leads, Whole: leads && d.whole(ctx), Coordinates: d.coordinates(ctx)}
+		a.State.Epoch = d.epoch()
 	case stepDown:
 		a.Error = textOf(d.stepDown(ctx))
 	case startWriters:
@@ -170,38 +182,66 @@ func (d *replicaDriver) execute(ctx context.Context, c command) (a answer) {
 	return a
 }
 
-// writeOnceLeading starts the writers when the replica leads. They never check its role again, because they would then
-// skip exactly the appends that it refuses.
+// writeOnceLeading starts the writers when the replica leads. A writer checks the role again only after a failure,
+// because it would otherwise skip exactly the appends that the replica refuses.
 func (d *replicaDriver) writeOnceLeading(ctx context.Context) {
-	goesOn := func(rest time.Duration) bool {
-		wake.Pause(ctx, rest)
-		return ctx.Err() == nil && !d.stopping.Load()
+	records := newRecords(manyWriters, tableSize)
+	if !d.awaitLead(ctx) {
+		return
 	}
-	for !d.leads() {
-		if !goesOn(leadPoll) {
-			return
-		}
-	}
-	for _, record := range newRecords(manyWriters, tableSize) {
+	for _, record := range records {
 		d.writers.Go(func() {
-			for goesOn(rand.N(maxRest)) {
-				d.write(ctx, record)
+			for goesOn := true; goesOn; {
+				if d.write(ctx, record) {
+					goesOn = d.pause(ctx, jitter(d.place.Rest))
+				} else {
+					goesOn = d.awaitLead(ctx)
+				}
 			}
 		})
 	}
 }
 
-func (d *replicaDriver) write(ctx context.Context, record []byte) {
-	n := int(d.appends.Add(1))*replicas + d.index
+// awaitLead pauses at least once, until the replica leads. It returns false if the writers must stop.
+func (d *replicaDriver) awaitLead(ctx context.Context) bool {
+	for d.pause(ctx, leadPoll) {
+		if d.leads() {
+			return true
+		}
+	}
+	return false
+}
+
+// pause returns false if the writers must stop.
+func (d *replicaDriver) pause(ctx context.Context, length time.Duration) bool {
+	return wake.Pause(ctx, length) && !d.stopping.Load()
+}
+
+// jitter returns a random duration up to a limit, which may be 0.
+func jitter(limit time.Duration) time.Duration { return rand.N(max(0, limit) + 1) }
+
+// write makes one append, and reports its result.
+func (d *replicaDriver) write(ctx context.Context, record []byte) (acknowledged bool) {
+	n := int(d.appends.Add(1))*replicas + d.place.Index
 	setNumber(record, n)
 	limited, cancel := context.WithTimeout(ctx, appendLimit)
 	defer cancel()
 	start := time.Now()
 	err := d.append(limited, record)
+	end := time.Now()
 	if err != nil && ctx.Err() != nil {
-		return // The writer has given the append up at SIGTERM, which is no failure of the subject.
+		return false // The writer has given the append up at SIGTERM, which is no failure of the subject.
 	}
-	report{Append: &appendResult{n, time.Since(start), textOf(err)}}.print()
+	a := appendResult{Number: n, Ended: end, Took: end.Sub(start), Error: textOf(err)}
+	if err == nil && d.place.FullLoad {
+		if a.Took < slowAppend && n%reportEvery != 0 {
+			d.omitted.Add(1)
+			return true
+		}
+		a.Omitted = int(d.omitted.Swap(0))
+	}
+	report{Append: &a}.print()
+	return err == nil
 }
 
 func textOf(err error) string {

@@ -14,7 +14,11 @@ import (
 	"github.com/warmlog/warmlog/replication/raftlease"
 )
 
-// warmlogReplica is a node with a voter of its own.
+// fullLoadBytes limits a log under full load, which would otherwise fill the disk within minutes. It is the smallest
+// limit that leaves the segments their default size.
+const fullLoadBytes = 4 << 30
+
+// warmlogReplica is a node with default options, and with a voter of its own.
 type warmlogReplica struct {
 	node    *node.Node
 	voter   *raftlease.Lease
@@ -37,11 +41,14 @@ func openWarmlogReplica(ctx context.Context, p replicaPlace) (_ replica, err err
 			return nil, errors.Join(err, r.voter.Close())
 		}
 	}
-	r.node, err = node.Open(ctx, p.Dir, node.Options{
+	o := node.Options{
 		ClientAddress: fmt.Sprint("node", p.Index),
-		Store:         warmlog.Options{Durability: warmlog.Written}, // JetStream does not wait for a sync either
-		Replication:   replication.Options{Listen: loopback + ":0", Acks: 1, Lease: r.lease, Init: p.Index == 0},
-	})
+		Replication:   replication.Options{Listen: loopback + ":0", Lease: r.lease, Init: p.Index == 0},
+	}
+	if p.FullLoad {
+		o.Store.Retention.MaxBytes = fullLoadBytes
+	}
+	r.node, err = node.Open(ctx, p.Dir, o)
 	if err != nil {
 		return nil, errors.Join(err, r.lease.Close(), r.voter.Close())
 	}
@@ -49,6 +56,8 @@ func openWarmlogReplica(ctx context.Context, p replicaPlace) (_ replica, err err
 }
 
 func (r warmlogReplica) leads() bool { return r.node.Replication().Status().Accepts }
+
+func (r warmlogReplica) epoch() int64 { return r.node.Replication().Epoch() }
 
 func (r warmlogReplica) coordinates(ctx context.Context) bool {
 	voters, err := r.voter.Voters(ctx)
@@ -62,7 +71,8 @@ func (r warmlogReplica) whole(ctx context.Context) bool {
 		return false
 	}
 	c, err := r.lease.Watch(ctx, 0)
-	return err == nil && len(c.InSync) == replicas
+	// By default, appends begin to wait for a slave only after the set has had three members.
+	return err == nil && len(c.InSync) == replicas && r.node.Replication().Acks() > 0
 }
 
 func (r warmlogReplica) stepDown(ctx context.Context) error { return r.node.HandOver(ctx) }
