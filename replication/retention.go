@@ -3,17 +3,79 @@ package replication
 import (
 	"context"
 	"math"
+	"slices"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/store/retention"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
 // Retention deletes a segment without live records at once, whatever its limits are. A slave that lacks such a segment
 // would have to start over, although the master could have kept it. So the master tells retention where the logs of its
 // slaves end.
+//
+// An elected master confirms records that some of its slaves still lack. So there a slave that lags also keeps the
+// segments beyond the limits of size and age. It does so at the other slaves, too, because one of them may be elected.
 
-// slowestSlave returns the lowest end of a connected slave's log, or math.MaxInt64.
-func (n *Node) slowestSlave() int64 {
+// slowestSlave returns where the logs of the slaves end.
+func (n *Node) slowestSlave() retention.SlaveEnds {
+	return retention.SlaveEnds{Connected: n.slowestConnectedSlave(), Lagging: n.slowestLaggingSlave()}
+}
+
+// slowestLaggingSlave returns the physical offset from which on the limits of size and age keep the log, or
+// math.MaxInt64.
+func (n *Node) slowestLaggingSlave() int64 {
+	if n.o.Lease == nil || n.ctx.Err() != nil {
+		return math.MaxInt64
+	}
+	if n.leading.Load() {
+		return n.master.slowestFollower(n.driver.view().InSync)
+	}
+	// The result outlasts the connection, because an election follows. 0 stands for an absent slave of which the master
+	// knows nothing, and would suspend the limits until that slave is forgotten.
+	if link := n.following.Load(); link.placed.Load() && link.awaited.Load() > 0 {
+		return link.awaited.Load()
+	}
+	return math.MaxInt64
+}
+
+// slowestFollower returns the lowest end of the log of a slave that is connected or about to connect again, or
+// math.MaxInt64. Those are the members of the in-sync set, and the slaves whose connections have ended within
+// Options.DeadAfter.
+func (m *master) slowestFollower(inSync []string) int64 {
+	lowest, begin := int64(math.MaxInt64), m.n.log.Ends().Min
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, p := range m.peers {
+		if end := p.holds(false); end >= 0 && !m.isCornered(p) {
+			lowest = min(lowest, end)
+		}
+	}
+	isConnected := func(name string) bool { return m.peers[name] != nil && m.peers[name].holds(false) >= 0 }
+	for name, last := range m.departures {
+		isExpected := slices.Contains(inSync, name) || clock()-last.at < int64(m.n.o.DeadAfter)
+		mustStartOver := last.written < begin || last.isCornered
+		if isExpected && !isConnected(name) && !mustStartOver {
+			lowest = min(lowest, last.flushed) // a power cut may have ended its connection
+		}
+	}
+	for _, name := range inSync {
+		if _, hasLeft := m.departures[name]; name != m.n.o.Name && !hasLeft && !isConnected(name) {
+			return 0 // it has not followed this master yet, and may lack each segment
+		}
+	}
+	return lowest
+}
+
+// MayBeDeposed is false without elections. It is also false while a full slave keeps connecting to this master: that
+// slave follows no other one, and confirms nothing until workers have freed its disk.
+func (p part) MayBeDeposed() bool {
+	isFull := func(s *peer) bool { return s.isFull && clock()-s.since < int64(2*fullRetry) }
+	return p.n.o.Lease != nil && !slices.ContainsFunc(*p.n.master.joined.Load(), isFull)
+}
+
+// slowestConnectedSlave returns the lowest end of a connected slave's log, or math.MaxInt64.
+func (n *Node) slowestConnectedSlave() int64 {
 	end := int64(math.MaxInt64)
 	if !n.leading.Load() {
 		return end
@@ -56,7 +118,7 @@ func (n *Node) slowestExpectedSlave() int64 {
 	return n.slowestKnownSlave()
 }
 
-// slowestKnownSlave is slowestSlave with the expected slaves that are not connected.
+// slowestKnownSlave is slowestConnectedSlave with the expected slaves that are not connected.
 //
 // Each node answers, because each may be the master when such a slave returns. A slave knows the answer from its
 // master. A node that follows none may be a master that restarts, or is about to be elected. Its log does not grow.
@@ -68,7 +130,7 @@ func (n *Node) slowestKnownSlave() int64 {
 	if link := n.following.Load(); link.placed.Load() && !link.gone.Load() && !n.leading.Load() {
 		return link.awaited.Load()
 	}
-	return min(n.slowestSlave(), n.slowestAbsentSlave(nil))
+	return min(n.slowestConnectedSlave(), n.slowestAbsentSlave(nil))
 }
 
 // slowestAbsentSlave returns the lowest end of the log of an expected slave that is not connected, or math.MaxInt64.

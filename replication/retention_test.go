@@ -5,7 +5,10 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/node/workqueue"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/long"
+	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
@@ -138,4 +141,137 @@ func TestAbsentSlaveKeepsNoSegmentAgainstALimit(t *testing.T) {
 			}
 		}))
 	}
+}
+
+// startSlowTrio returns a group whose third member gets the log too slowly to stay in the in-sync set.
+func startSlowTrio(t *testing.T, ttl time.Duration) (master, standby, slow *machine) {
+	g := startGroup(t, groupOptions{size: 3, acks: 1, ttl: ttl})
+	master, standby, slow = g.members[0], g.members[1], g.members[2]
+	master.appendSegments("events", 1)
+	g.converge(g.members...)
+	time.Sleep(defaultDeadAfter) // the slaves report that their logs are on disk
+	master.setPath(slow, memnet.Fault{Rate: 10_000})
+	return master, standby, slow
+}
+
+// outrun appends segments that a slow slave lacks, and waits until the master has told the other slaves of it.
+func (m *machine) outrun() {
+	m.appendSegments("events", 4)
+	time.Sleep(3 * time.Second)
+}
+
+func (m *machine) wantLogFrom(segment int64) {
+	m.g.t.Helper()
+	if begin := m.retain(); begin != segment*groupSegment {
+		m.g.t.Errorf("the log of %s begins at %d, and not with segment %d", m.name, begin, segment)
+	}
+}
+
+func (m *machine) wantWholeLog() {
+	m.g.t.Helper()
+	if begin := parts.Of(m.store).Ends().Min; begin > 0 {
+		m.g.t.Errorf("the log of %s begins at %d: %v", m.name, begin, m.logLines("starts over"))
+	}
+}
+
+func TestLimitsKeepTheSegmentsThatASlowSlaveLacks(t *testing.T) {
+	limits := map[string]warmlog.Retention{"size": {MaxBytes: 1}, "age": {MaxAge: 2 * time.Second}}
+	for name, limit := range limits {
+		t.Run(name, inBubble(func(t *testing.T) {
+			master, standby, slow := startSlowTrio(t, defaultTTL)
+			master.outrun()
+			for _, m := range []*machine{master, standby} {
+				m.limit(limit)
+				m.wantLogFrom(1)
+			}
+			slow.stop()
+			time.Sleep(time.Second)
+			master.wantLogFrom(1)
+			slow.start()
+			slow.connect()
+			master.g.converge(master.g.members...)
+			slow.wantWholeLog()
+			time.Sleep(3 * time.Second)
+			for _, m := range []*machine{master, standby} {
+				if begin := m.retain(); begin < 5*groupSegment {
+					t.Errorf("the log of %s begins at %d although all have it", m.name, begin)
+				}
+			}
+		}))
+	}
+}
+
+func TestSlowSlaveKeepsNoSegmentAgainstALimit(t *testing.T) {
+	for name, row := range map[string]struct {
+		ttl   time.Duration
+		cause func(master, slow *machine)
+	}{
+		"static": {0, func(_, _ *machine) {}},
+		"disk":   {defaultTTL, func(m, _ *machine) { m.limit(warmlog.Retention{MaxBytes: 1, DeleteAbove: 1}) }},
+		"gone": {defaultTTL, func(_, slow *machine) {
+			slow.stop()
+			time.Sleep(2 * defaultDeadAfter)
+		}},
+	} {
+		t.Run(name, inBubble(func(t *testing.T) {
+			master, standby, slow := startSlowTrio(t, row.ttl)
+			master.outrun()
+			master.limit(warmlog.Retention{MaxBytes: 1})
+			row.cause(master, slow)
+			master.wantLogFrom(5)
+			if slow.node == nil { // the master has given it up
+				time.Sleep(3 * time.Second)
+				standby.limit(warmlog.Retention{MaxBytes: 1})
+				standby.wantLogFrom(5)
+			}
+		}))
+	}
+}
+
+func TestSlowSlaveGetsAllWorkAfterAFailOver(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		master, standby, slow := startSlowTrio(t, defaultTTL)
+		g, scheduler := master.g, master.openScheduler()
+		_, err := scheduler.At(t.Context(), storetest.Message("timers", 0, 0, 10), time.Now().Add(time.Hour))
+		must(t, err)
+		o := workqueue.Options{Topics: []string{"jobs"}, AckWait: time.Hour}
+		workers, err := workqueue.Open(master.store, "workers", o)
+		must(t, err)
+		_, err = master.store.Append(t.Context(), storetest.Message("jobs", 0, 0, 10))
+		must(t, err)
+		var b workqueue.Batch
+		must(t, workers.Pull(t.Context(), 1, &b))
+		b.Release()
+		slow.connect()
+		master.appendSegments("events", 1)
+		g.converge(g.members...)
+		master.setPath(slow, memnet.Fault{Rate: 10_000})
+		master.outrun()
+		for _, m := range []*machine{master, standby} { // the master copies the work to the end of its log
+			m.limit(warmlog.Retention{MaxBytes: 1})
+			m.wantLogFrom(2)
+		}
+
+		must(t, scheduler.Close())
+		master.kill()
+		time.Sleep(defaultDeadAfter)
+		standby.wantLogFrom(2)
+		g.converge(standby, slow)
+		slow.wantWholeLog()
+		if !slow.node.IsMaster() {
+			must(t, standby.node.HandOver(t.Context()))
+		}
+		g.await("the slow slave as the master", func() bool { return accepting(slow) != nil })
+		g.converge(standby, slow)
+		slow.limit(warmlog.Retention{MaxBytes: 1})
+		slow.openScheduler()
+		slow.retain()
+		workers, err = workqueue.Open(slow.store, "workers", o)
+		must(t, err)
+		must(t, workers.Ack(t.Context(), b.Leases...))
+		time.Sleep(time.Hour)
+		if end, err := slow.store.QueueEnd(t.Context(), "timers", 0); end != 1 {
+			t.Errorf("%d timers are delivered: %v", end, err)
+		}
+	})
 }

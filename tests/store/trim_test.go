@@ -16,6 +16,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/retention"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/internal/testing/long"
@@ -521,7 +522,9 @@ func TestUnusedSegmentsStayForDeduplication(t *testing.T) {
 func TestUnusedSegmentsStayForASlaveThatCopiesThem(t *testing.T) {
 	t.Parallel()
 	s := storetest.Create(t, t.TempDir(), trimOptions())
-	parts.Of(s).Retention.SetSlowestSlave(func() int64 { return 2*trimSegment - 1 })
+	parts.Of(s).Retention.SetSlowestSlave(func() retention.SlaveEnds {
+		return retention.SlaveEnds{Connected: 2*trimSegment - 1, Lagging: math.MaxInt64}
+	})
 	addKeyed(t, s, "orders", 0, 200)
 	must(t, s.Trim(t.Context(), "orders", 0, 200))
 	if begin := retain(t, s); begin != trimSegment {

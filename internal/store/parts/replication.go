@@ -27,6 +27,8 @@ type Replication interface {
 	// AwaitCopies waits until each slave that follows closely has the log up to a physical offset or is disconnected,
 	// also if appends do not wait for slaves. The error is that of ctx.
 	AwaitCopies(ctx context.Context, end int64) error
+	// MayBeDeposed reports whether the slaves that this master misses may have elected another one.
+	MayBeDeposed() bool
 
 	// ShareDocument is replication.Node.SetDocument for the next version. It returns a refusal, and does not log it.
 	ShareDocument(name string, data []byte) error

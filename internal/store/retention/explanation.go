@@ -29,6 +29,8 @@ func (f *findings) explain(reason step) string {
 		return fmt.Sprintf("the oldest segment is kept: %v", cause)
 	}
 	switch keeper := f.keptBy(); {
+	case reason == keepForLaggard:
+		return "the oldest segment waits for a slave that lags"
 	case reason == keepUndispatched:
 		return "the oldest segment waits for a checkpoint"
 	case keeper == work.JournalTopic:

@@ -32,8 +32,16 @@ func (m *Manager) KeptBy() string {
 	return ""
 }
 
-// SetSlowestSlave sets the function that returns the lowest end of a connected slave's log, or math.MaxInt64.
-func (m *Manager) SetSlowestSlave(end func() int64) { m.slowestSlave.Store(&end) }
+// SlaveEnds has the lowest ends of the logs of two kinds of slaves. Each is a physical offset, or math.MaxInt64.
+type SlaveEnds struct {
+	// Connected slaves keep the segments of their master that exceed no limit.
+	Connected int64
+	// Lagging slaves also keep those that exceed a limit of size or age, at each node of a group with elections.
+	Lagging int64
+}
+
+// SetSlowestSlave sets the function that returns where the logs of the slaves end.
+func (m *Manager) SetSlowestSlave(ends func() SlaveEnds) { m.slowestSlave.Store(&ends) }
 
 // SetSlowestExpectedSlave is SetSlowestSlave for the slaves that may return. Unlike a connected slave, they keep no
 // segment on a disk that is short of space. The function is also called in a slave, which may be promoted.
@@ -194,13 +202,24 @@ func (r *run) mayHoldKeys(ctx context.Context, e *Expired) bool {
 // start over.
 func (r *run) isBeingCopied(end int64) bool {
 	slowest := r.slowestSlave.Load()
-	return slowest != nil && r.options.Host.IsMaster() && (*slowest)() < end
+	return slowest != nil && r.options.Host.IsMaster() && (*slowest)().Connected < end
+}
+
+// isNeededByLaggard reports whether a lagging slave lacks a segment, and the disk can spare its space.
+func (r *run) isNeededByLaggard(e *Expired) bool {
+	slowest := r.slowestSlave.Load()
+	return slowest != nil && (*slowest)().Lagging < e.end() && r.canSpare(e)
 }
 
 // isAwaited reports whether an expected slave or an absent source lacks a segment, and the disk can spare its space.
 func (r *run) isAwaited(e *Expired) bool {
 	slowest := min(r.slowestExpectedSlave(), r.options.Queues.Sources().SlowestAbsent())
-	if r.lacksRoom || r.diskExcess > 0 || slowest >= e.end() {
+	return slowest < e.end() && r.canSpare(e)
+}
+
+// canSpare reports whether the disk can do without the space of a segment.
+func (r *run) canSpare(e *Expired) bool {
+	if r.lacksRoom || r.diskExcess > 0 {
 		return false
 	}
 	isNeeded, err := r.needsSpaceOf(e.Bytes)

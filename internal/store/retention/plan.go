@@ -19,6 +19,7 @@ const (
 	keepWithinLimits
 	keepShared
 	keepUnarchived
+	keepForLaggard
 	keepUnread
 	keepSpared
 	keepUndispatched
@@ -103,6 +104,10 @@ func (f *findings) checkHolders(forced bool) step {
 	switch {
 	case f.awaitsArchive():
 		return keepUnarchived
+
+	// A record is confirmed before each slave has it. Without this segment, such a slave would start over with a gap.
+	case f.isNeededByLaggard:
+		return keepForLaggard
 
 	// Consumer groups hold their unread messages, but not beyond MaxAge.
 	case !f.readersKnown:
