@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"testing"
 
@@ -78,6 +79,38 @@ func TestConsumerPrefersTheSlaveInItsZone(t *testing.T) {
 			if p.Next.Name != zone {
 				t.Errorf("a consumer in the %s is sent to %+v, error %v", zone, p.Next, p.err)
 			}
+		}
+	})
+}
+
+func TestAllBacklogsPreferOneSlave(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		master := newMember(t, "a").open()
+		master.spread(1, 600)
+		slaves, fetches := map[string]*member{}, map[string]*pullCounter{}
+		for _, name := range []string{"b", "c"} {
+			slaves[name], fetches[name] = master.newSlave(name).open(), new(pullCounter)
+			slaves[name].Store().Observe(fetches[name])
+			slaves[name].supplies(master)
+		}
+		for len(slaves) > 0 {
+			preferred := master.pull(0).Next.Name
+			for i := range 16 {
+				req := node.PullRequest{Topic: topic, Group: fmt.Sprint(preferred, i)}
+				if next := master.tryPull(t.Context(), req).Next.Name; next != preferred {
+					t.Errorf("group %s is sent to %s, and another one to %s", req.Group, next, preferred)
+				}
+				req.Stay = true
+				master.tryPull(t.Context(), req)
+			}
+			for name := range slaves {
+				if n := fetches[name].pulls.Load(); (n > 0) != (name == preferred) {
+					t.Fatalf("%d fetches from %s, and consumers are sent to %s", n, name, preferred)
+				}
+			}
+			slaves[preferred].close()
+			delete(slaves, preferred)
+			waitfor.True(t, "its end", func() bool { return len(master.Replication().Others(nil)) == len(slaves) })
 		}
 	})
 }

@@ -18,7 +18,8 @@ const (
 	// brokers may have failed. RocketMQ suggests slaves that may not exist, and consumers stay with a slave that
 	// refuses them.
 	Able Rules = 1 << iota
-	// Share: the consumers are distributed over the slaves. RocketMQ sends all of them to the same slave.
+	// Share: each slave can get consumers, and different [Reader]s are distributed over the slaves. RocketMQ sends all
+	// of them to the slave with one id.
 	Share
 	// Near: with Share, slaves in the zone of the consumer are preferred.
 	Near
@@ -69,7 +70,8 @@ type Peer struct {
 
 // Reader identifies the consumer that pulls, and its queue. With [Share], equal readers get the same slave. Leave
 // QueueID 0 to keep the queues of a topic together: their records alternate in the log, so several slaves would read
-// the same bytes.
+// the same bytes. The nodes and brokers of warmlog set only Zone. All backlogs then prefer one slave, so that the
+// others confirm appends quickly.
 type Reader struct {
 	Group, Topic string
 	QueueID      int32

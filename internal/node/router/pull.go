@@ -290,8 +290,7 @@ func (r *Router) route(p *Pull, batch *getmessage.Batch, status routing.Status) 
 	if !self.Slave && len(peers) > 0 {
 		r.markRefusing(peers, p.ID)
 	}
-	reader := routing.Reader{Group: p.Request.Group, Topic: p.Request.Topic, Zone: p.Zone} // one slave for all queues
-	answer := r.options.Rules.Answer(self, p.Brokers, pull, reader, peers)
+	answer := r.options.Rules.Answer(self, p.Brokers, pull, readerIn(p.Zone), peers)
 	c := routed{self: self, group: p.Brokers, pull: pull, peers: peers, answer: answer}
 	if self.ID == routing.MasterID && answer.Broker == routing.MasterID && batch.Decision.Fetched {
 		return answer, Fetched
@@ -304,6 +303,10 @@ func (r *Router) route(p *Pull, batch *getmessage.Batch, status routing.Status) 
 	}
 	return answer, c.slaveReason(Served(p, batch, answer))
 }
+
+// readerIn returns the same reader for all consumers of a zone, so that the rules prefer one slave for all backlogs. A
+// slave that reads its disk confirms more slowly. Appends do not wait for it as long as another one is idle.
+func readerIn(zone string) routing.Reader { return routing.Reader{Zone: zone} }
 
 // nextRecord returns the physical offset of the record that the pull after a batch reads first, or else end.
 func nextRecord(batch *getmessage.Batch, end int64) int64 {

@@ -58,8 +58,7 @@ func (s *source) choose(reader remote.Name, physical int64) (name string, ok boo
 	if r.options.Brokers != nil {
 		group = r.options.Brokers(reader.Group)
 	}
-	who := routing.Reader{Group: reader.Group, Topic: reader.Topic, Zone: r.options.Zone}
-	id := r.options.Rules.Answer(self, group, pull, who, peers).Broker
+	id := r.options.Rules.Answer(self, group, pull, readerIn(r.options.Zone), peers).Broker
 	return r.Slave(id).Name, slices.ContainsFunc(peers, func(p routing.Peer) bool { return p.ID == id })
 }
 
