@@ -315,11 +315,10 @@ func (s *Store) submitInTerm(
 		if err := s.checkTerm(term); err != nil {
 			return err
 		}
-		err := s.write(ctx, b, ms...)
-		if err == nil && s.flushes(StoreDefault) { // the caller need not wait
-			s.acks.Add(acks.Ack{End: b.end, Flush: true, Done: func(parts.Appended, error) {}})
+		if err := s.write(ctx, b, ms...); err != nil {
+			return err
 		}
-		return err
+		return s.ensureSync(a.class.Origin, b.end)
 	})
 	if err != nil {
 		return nil, submitted{}, err
@@ -328,6 +327,23 @@ func (s *Store) submitInTerm(
 		at = append(at, parts.Appended(b.result(i)))
 	}
 	return at, submitted{b.end, b.replicas, a.class.ReplicasOptional}, nil
+}
+
+// ensureSync has the log of a Flushed store synced up to a physical offset, because the caller of Submit need not wait.
+//
+// The loss of a repeatable write only repeats work, so its sync can wait for the next record. A sync that began now
+// would delay that one. The write reaches the file at once, or a job that crashes the process would lose its receipt,
+// and never become a dead letter.
+func (s *Store) ensureSync(origin work.Origin, end int64) error {
+	switch {
+	case !s.flushes(StoreDefault):
+	case origin == work.Repeatable:
+		s.checkpoints.SyncLate()
+		return s.appender.Write()
+	default:
+		s.acks.Add(acks.Ack{End: end, Flush: true, Done: func(parts.Appended, error) {}})
+	}
+	return nil
 }
 
 // maxOptionalWait limits the wait for optional replicas. RocketMQ's clients give up on an acknowledgement after 3 s.

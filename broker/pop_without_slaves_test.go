@@ -133,6 +133,30 @@ func (w valveWriter) Write(b []byte) (int, error) {
 	return w.to.Write(b)
 }
 
+func TestOnlyAnOrderedPopWaitsForItsSlave(t *testing.T) {
+	t.Parallel()
+	master := open(t, broker.Options{Acks: 1})
+	path := newValve(t, master.Node().Address().String())
+	open(t, broker.Options{ID: 1, Master: func() string { return path.address }})
+	awaitAccepts(t, master, true)
+	c := connect(t, master)
+	c.sendNumbers(0, 4)
+	ordered := []any{"consumerGroup", "Ordered", "order", true, "maxMsgNums", 1}
+	c.ack(append(c.pop("0", ordered...)[0], "consumerGroup", "Ordered"))
+	c.pop("0", "maxMsgNums", 1)
+
+	path.Lock()
+	defer path.Unlock()
+	c.pop("1", "maxMsgNums", 1)
+	if late := master.Node().Status().Counters.Late; late > 0 {
+		t.Errorf("a pop has waited for the slave %d times", late)
+	}
+	a := c.popAsk(remoting.PopMessage, append(ordered, "invisibleTime", 1)...)
+	if a.Code == remoting.Success || len(a.Body) > 0 {
+		t.Errorf("an ordered pop is answered without the slave: %+v", a)
+	}
+}
+
 // A slave that hangs still counts. The progress of a group must not pass a dead letter that it has not confirmed.
 func TestPopsContinueWhileSlaveHangs(t *testing.T) {
 	t.Parallel()

@@ -63,11 +63,8 @@ func (r *Request) inner() workqueue.Request {
 	}
 }
 
-// Pull is like [Group.Take], but waits until it has at least one message, and for the durability of its receipts.
-// Waiting calls are served in the order of their arrival, and a message wakes only one of them.
-//
-// If the master stops or fails during the wait for the receipts, Pull returns the error and no messages. They may then
-// stay invisible until their leases expire.
+// Pull is like [Group.Take], but waits until it has at least one message. Waiting calls are served in the order of
+// their arrival, and a message wakes only one of them.
 func (g *Group) Pull(ctx context.Context, max int, b *Batch) error {
 	defer g.inner.LogSkipped((*workqueue.Batch)(b))
 	return g.inner.Pull(ctx, max, (*workqueue.Batch)(b))
@@ -81,8 +78,15 @@ func (g *Group) Take(max int, b *Batch) error {
 }
 
 // TakeFrom takes messages of one queue, first those that are visible again. The batch is empty if none is visible: see
-// [Group.Wait]. TakeFrom waits neither for messages nor for durability. If a crash or fail-over loses a receipt, its
-// message is visible again, and the receipt is stale.
+// [Group.Wait].
+//
+// The receipts survive a crash of the process, but the call waits neither for their sync nor for slaves. A Flushed
+// store syncs them with the next record, or within 10 ms. If a power cut or a fail-over loses a receipt, its message is
+// visible again, its attempt does not count, and the receipt is stale.
+//
+// An ordered call waits until its receipts have the store's durability and replicas, but at most for the invisible
+// time. If ctx ends, it waits up to a second longer. If the wait fails, the call returns the error and no messages.
+// They may then stay invisible until their leases expire.
 func (g *Group) TakeFrom(ctx context.Context, req Request, b *Batch) error {
 	defer g.inner.LogSkipped((*workqueue.Batch)(b))
 	return g.inner.TakeFrom(ctx, req.inner(), (*workqueue.Batch)(b))

@@ -22,10 +22,14 @@
 // [warmlog.ErrRole]. With the store of package node, that error is a *node.NotMasterError, which has the address of the
 // master.
 //
-// Pull, Extend, Claim, Ack and AckOffsets wait up to a second for replicas. While too few slaves are in sync, or one is
-// silent, they succeed without them, and a fail-over may repeat their messages. Slaves copy this progress when they
-// return. To wait for them, call [warmlog.Store.Sync]. After many extensions and repeated deliveries without slaves,
-// the latest of those stay in memory, and a restart forgets them.
+// Takes do not wait for replicas. Extend, Claim, Ack and AckOffsets wait up to a second. While too few slaves are in
+// sync, or one is silent, they succeed without them, and a fail-over may repeat their messages. Slaves copy this
+// progress when they return. To wait for them, call [warmlog.Store.Sync]. After many extensions and repeated deliveries
+// without slaves, the latest of those stay in memory, and a restart forgets them.
+//
+// An ordered take waits for its replicas, also for silent ones, because they may have elected another master. While too
+// few slaves are in sync, it goes on without them at a static master, and while a slave waits for disk space. At any
+// other master it fails with replication.ErrTooFew.
 //
 // All other changes need replicas as appends do. That includes a dead letter, so a message that has had its last
 // attempt blocks an ordered queue until the slaves are back.

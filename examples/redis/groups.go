@@ -184,9 +184,6 @@ func (s subscription) take(r reading, req group.Request, size int) (found int64)
 		}
 		hasRoom = s.c.budget.admit(int64(len(ids))*pendingCost, dataShare)
 	}
-	if found > 0 {
-		check(s.Sync(s.c.ctx))
-	}
 	return found
 }
 

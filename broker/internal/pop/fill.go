@@ -68,7 +68,10 @@ func (f *filling) take(req workqueue.Request) error {
 func (f *filling) lease(t Target, req workqueue.Request) error {
 	admit := func(messages int, bytes int64) error { return f.admit(f.result, messages, bytes) }
 	req.IsAddition = f.result.Messages > 0
-	err := f.leases.Admitting(admit).TakeFrom(f.ctx, req, &f.batch)
+	confirmation, err := f.leases.Admitting(admit).Reserve(f.ctx, req, &f.batch)
+	if confirmation != nil {
+		f.result.confirmations = append(f.result.confirmations, confirmation)
+	}
 	for _, corrupt := range f.batch.Corrupt { // the protocol cannot tell the consumer
 		what := fmt.Sprintf("message of %s/%d for group %s", t.Topic, t.Queue, t.Group)
 		parts.Of(f.s.o.Store).Health.ReportLoss(health.Loss{What: what, Offset: -1, Cause: corrupt})

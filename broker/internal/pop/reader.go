@@ -98,9 +98,10 @@ func (r *Reader) Pop(ctx context.Context, start Start, invisible time.Duration, 
 		r.s.o.Traffic.AddMiss(&getmessage.Request{}, 0) // of no single queue
 		return result, err
 	}
-	// The next master may lack the leases. If only ctx has ended, the broker stops, and sends them to its slaves first.
-	if err := r.leases.Sync(ctx); err != nil && ctx.Err() == nil {
-		return Result{At: result.At}, err
+	for _, confirmation := range result.confirmations {
+		if err := confirmation.Await(ctx); err != nil {
+			return Result{At: result.At}, err
+		}
 	}
 	return result, nil
 }

@@ -27,6 +27,8 @@ type Result struct {
 	// a peek has skipped a corrupt message.
 	Remark string
 
+	confirmations []*workqueue.Confirmation // of the leases of an ordered pop
+
 	isTight bool // a batch had no room, so the result ends after its first message
 	isAlone bool // its message is in its last attempt, so it gets no other
 }

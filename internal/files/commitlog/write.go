@@ -13,8 +13,23 @@ func (a *Appender) Publish() error {
 	return a.writeBuffered()
 }
 
-// writeBuffered writes all buffered records to their segments. It does not block appends.
+// Write writes the buffered records in Flushed mode, so that they survive a crash of the process. It wakes no caller of
+// [Appender.Wait]: a follower would sync these records alone, and the next ones would wait for that sync. The next
+// Commit wakes them.
+func (a *Appender) Write() error { return a.writeChunks() }
+
+// writeBuffered writes all buffered records, and wakes the goroutines that wait for them or for those of Write.
 func (a *Appender) writeBuffered() error {
+	visible := a.log.Max()
+	if err := a.writeChunks(); err != nil {
+		return err
+	}
+	a.notify(visible) // a follower may receive the records before they are on disk here
+	return nil
+}
+
+// writeChunks writes all buffered records to their segments. It does not block appends.
+func (a *Appender) writeChunks() error {
 	a.writing.Lock()
 	defer a.writing.Unlock()
 	// A failed write has dropped its chunks. No later one may move the written offset past them.
@@ -35,13 +50,11 @@ func (a *Appender) writeBuffered() error {
 		*c.data = (*c.data)[:0]
 		chunkBuffers.Put(c.data)
 	}
-	visible := a.log.Max()
 	a.setWritten(end)
 	a.raiseWatermark() // some of the records may lie below the limit
 	a.mu.Lock()
 	a.buffering.Store(len(a.mu.chunks) > 0)
 	a.mu.Unlock()
-	a.notify(visible) // a follower may receive the records before they are on disk here
 	return nil
 }
 

@@ -1,6 +1,14 @@
 package journal
 
-import "slices"
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/work"
+)
 
 // While too few slaves are in sync, groups go on: see work.Class.ReplicasOptional. Their records stay above the high
 // watermark, and slaves copy them when they return. Producers are refused, so first leases and acknowledgements are
@@ -29,6 +37,37 @@ func (s *State) needsReplicas(hasMessage bool, changes []Change) bool {
 	_, visible := s.j.store.Bounds()
 	return s.end-visible > maxUnconfirmed && areRenewals(changes)
 }
+
+// MayBeDeposed reports whether the slaves that the master misses may have elected another one.
+func (j *Journal) MayBeDeposed() bool {
+	return j.parts.Replication != nil && j.parts.Replication.MayBeDeposed()
+}
+
+// sharedWait returns the wait of [Journal.Share], or nil. A caller that needs replicas learns from it that the master
+// was not deposed before its changes. The confirmation of their record shows that. Changes that are in memory only have
+// none, so the wait asks the slaves with [warmlog.Store.Sync].
+func (s *State) sharedWait() waitFunc {
+	if len(s.unsaved.tables) == 0 {
+		return s.wait
+	}
+	j, term, wait := s.j, s.term, s.wait
+	return func(ctx context.Context, class work.Class) error {
+		if !class.ReplicasOptional && j.MayBeDeposed() {
+			if err := j.store.Sync(ctx); err != nil && !errors.Is(err, warmlog.ErrNoSpace) {
+				return err
+			}
+		}
+		if j.parts.Term() != term {
+			return errRoleChanged
+		}
+		if wait == nil {
+			return nil
+		}
+		return wait(ctx, class)
+	}
+}
+
+var errRoleChanged = fmt.Errorf("%w: the role has changed", warmlog.ErrRole)
 
 // noteForwarded records the leases that the message of the last write has replaced.
 func (s *State) noteForwarded(changes []Change) {

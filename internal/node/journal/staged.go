@@ -45,7 +45,7 @@ func (j *Journal) Share(ctx context.Context, class work.Class, f func(*State) er
 	var o *outcome
 	err = j.Peek(ctx, class, func(s *State) error {
 		s.staged.isOpen = j.sharers.Load() > 1
-		defer func() { s.staged.isOpen, o, wait = false, s.staged.outcome, s.wait }()
+		defer func() { s.staged.isOpen, o, wait = false, s.staged.outcome, s.sharedWait() }()
 		return f(s)
 	})
 	if o == nil {
@@ -133,7 +133,7 @@ func (s *State) writeStaged() error {
 	}
 	s.keepHeadroom()
 	st.changes, st.undo, st.bytes, st.outcome = st.changes[:0], st.undo[:0], 0, nil
-	o.wait = s.wait
+	o.wait = s.sharedWait()
 	o.isKnown.Store(true)
 	return o.err
 }

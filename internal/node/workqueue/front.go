@@ -9,13 +9,13 @@ import (
 
 // takeFront takes messages of the group's first segment if the disk is full. Only those of the oldest segment are sure
 // to find space for [Group.Forward].
-func (g *Group) takeFront(ctx context.Context, max int, b *Batch) (wait receiptWait, err error) {
+func (g *Group) takeFront(ctx context.Context, max int, b *Batch) (c *Confirmation, err error) {
 	_, err = g.front.Read(ctx, func(end work.Position) (bool, error) {
 		result, err := g.take(ctx, Request{Topic: end.Topic, QueueID: end.QueueID, Max: max, below: end.Offset}, b)
-		wait = result.wait
+		c = result.confirmation
 		return len(b.Leases) > 0, err
 	})
-	return wait, err
+	return c, err
 }
 
 // untaken returns the first message that was never taken, for each queue of Options.Topics that has one.

@@ -3,7 +3,7 @@
 //
 // A group keeps its state in the tables of the journal. A take plans a read with the lock of the journal, reads without
 // it, and leases the messages if the plan still holds (plan.go, take.go). Take and Pull look only at the queues that
-// may have work (agenda.go).
+// may have work (agenda.go). Only an ordered take waits for its receipts (confirmation.go).
 package workqueue
 
 import (

@@ -70,7 +70,7 @@ func (g *Group) planBatch(ctx context.Context, st *journal.State, req *Request, 
 	if g.o.Ordered {
 		p.count = 1
 	}
-	leases, ordered := st.Table(q.leases), g.o.Ordered || req.Ordered
+	leases, ordered := st.Table(q.leases), g.isOrdered(req)
 	first, pending := leases.First()
 	if !pending || !ordered && req.continues(first) {
 		first.Due = math.MaxInt64

@@ -52,12 +52,16 @@ func (g *Group) Take(max int, b *Batch) error {
 		return errNilBatch
 	}
 	b.reset()
-	_, err := g.takeAny(context.Background(), max, b)
-	return err
+	ctx := context.Background()
+	c, err := g.takeAny(ctx, max, b)
+	if err != nil {
+		return err
+	}
+	return c.handOut(ctx, b)
 }
 
 // takeAny takes messages of the first queue in the agenda that has some.
-func (g *Group) takeAny(ctx context.Context, max int, b *Batch) (receiptWait, error) {
+func (g *Group) takeAny(ctx context.Context, max int, b *Batch) (*Confirmation, error) {
 	a, err := g.findAgenda()
 	if err == nil {
 		err = (&Request{Max: max}).validateNumbers()
@@ -65,21 +69,21 @@ func (g *Group) takeAny(ctx context.Context, max int, b *Batch) (receiptWait, er
 	if err != nil {
 		return nil, err
 	}
-	if wait, err := g.takeFront(ctx, max, b); err != nil || len(b.Leases) > 0 {
-		return wait, err
+	if c, err := g.takeFront(ctx, max, b); err != nil || len(b.Leases) > 0 {
+		return c, err
 	}
 	a.markUnsure(1) // otherwise they would have no turn while the group is busy
 	r := round{g: g, agenda: a, max: max, b: b}
-	if wait, err := r.run(ctx); err != nil || len(b.Leases) > 0 { // a busy group needs no more
-		return wait, err
+	if c, err := r.run(ctx); err != nil || len(b.Leases) > 0 { // a busy group needs no more
+		return c, err
 	}
 	if err := g.catchUp(ctx); err != nil {
 		return nil, unlessPaused(err)
 	}
 	a.markUnsure(maxUnsure)
-	wait, err := r.run(ctx)
+	c, err := r.run(ctx)
 	b.IsAtLimit = b.IsAtLimit || a.hasQueueAtLimit()
-	return wait, err
+	return c, err
 }
 
 // round is the search of one call for a queue with messages.
@@ -94,7 +98,7 @@ type round struct {
 }
 
 // run gives each queue in the line a turn, until one has messages.
-func (r *round) run(ctx context.Context) (receiptWait, error) {
+func (r *round) run(ctx context.Context) (*Confirmation, error) {
 	g, a, b := r.g, r.agenda, r.b
 	marks := a.update(g.store.Now().UnixMilli())
 	for t, ok := a.next(marks, r.passed); ok; t, ok = a.next(marks, r.passed) {
@@ -107,7 +111,7 @@ func (r *round) run(ctx context.Context) (receiptWait, error) {
 			if pulls.TakeMissed(&b.Batch) {
 				g.sweep(ctx, a, req)
 			}
-			return result.wait, err
+			return result.confirmation, err
 		}
 		a.order.Set(int(t.key), turns.Resident)
 		if result.hasNoWork && a.park(t, result.outlook) {
@@ -149,54 +153,27 @@ func (g *Group) Pull(ctx context.Context, max int, b *Batch) error {
 		return errNilBatch
 	}
 	b.reset()
-	wait, err := g.takeAny(ctx, max, b)
+	c, err := g.takeAny(ctx, max, b)
 	if err == nil && len(b.Leases) == 0 {
-		wait, err = g.takeInLine(ctx, max, b)
+		c, err = g.takeInLine(ctx, max, b)
 	}
 	if err != nil {
 		return err
 	}
-	if err = g.awaitReceipts(ctx, wait); err != nil {
-		lost, corrupt := b.Lost, b.Corrupt // no later call reports them
-		b.reset()
-		b.Lost, b.Corrupt = lost, corrupt
-	}
-	return err
-}
-
-// receiptGrace is how long Pull waits for its receipts after its context has ended. It exceeds the wait for a silent
-// slave.
-const receiptGrace = 2 * time.Second
-
-// awaitReceipts is [Group.Sync] for the receipts of a batch. It omits the error of ctx, which would hide the leased
-// messages until they expire.
-func (g *Group) awaitReceipts(ctx context.Context, wait receiptWait) error {
-	if wait == nil {
-		return nil
-	}
-	class := g.replicasOptional().class
-	if err := wait(ctx, class); err == nil || ctx.Err() == nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), receiptGrace)
-	defer cancel()
-	if err := wait(ctx, class); ctx.Err() == nil {
-		return err
-	}
-	return nil // the disk stalls
+	return c.handOut(ctx, b)
 }
 
 // takeInLine waits behind earlier calls of Pull until it has leased messages.
-func (g *Group) takeInLine(ctx context.Context, max int, b *Batch) (wait receiptWait, _ error) {
+func (g *Group) takeInLine(ctx context.Context, max int, b *Batch) (c *Confirmation, _ error) {
 	place, err := g.join(ctx, lineKey{topics: fmt.Sprintf("%q", g.o.Topics)})
 	defer place.Leave()
 	for err == nil {
-		if wait, err = g.takeAny(ctx, max, b); err != nil || len(b.Leases) > 0 {
+		if c, err = g.takeAny(ctx, max, b); err != nil || len(b.Leases) > 0 {
 			break
 		}
 		err = g.awaitAgenda(ctx)
 	}
-	return wait, err
+	return c, err
 }
 
 // awaitAgenda waits until a queue of the agenda may have work, but at most for maxSleep.

@@ -105,15 +105,14 @@ func TestGroupWaitsOnceForSilentSlave(t *testing.T) {
 		if len(b.Leases) != 2 {
 			t.Fatalf("%d messages are leased, and 2 are below the high watermark", len(b.Leases))
 		}
-		waits := silent.waits.Load()
-		if waits == 0 {
-			t.Error("the pull has not waited for the slave")
+		if silent.waits.Load() > 0 {
+			t.Error("the pull has waited for the slave")
 		}
 		for _, l := range b.Leases {
 			waitfor.Call(t, "an acknowledgement", func(ctx context.Context) error { return n.Ack(ctx, l) })
 		}
-		if more := silent.waits.Load() - waits; more > 0 {
-			t.Errorf("%d more calls have waited", more)
+		if waits := silent.waits.Load(); waits != 1 {
+			t.Errorf("%d acknowledgements have waited", waits)
 		}
 		if took := time.Since(began); took != time.Second {
 			t.Errorf("the calls have taken %v", took)

@@ -28,9 +28,6 @@ type Batch struct {
 	IsAtLimit   bool
 }
 
-// receiptWait waits for the record with the leases of a batch. It is nil if the log has none.
-type receiptWait = func(context.Context, work.Class) error
-
 func (b *Batch) reset() {
 	b.Release()
 	b.DeadLetters, b.IsAtLimit = 0, false
@@ -108,23 +105,33 @@ func (r *Request) continues(lease journal.Row) bool {
 
 // TakeFrom implements group.Group.TakeFrom.
 func (g *Group) TakeFrom(ctx context.Context, req Request, b *Batch) error {
+	c, err := g.Reserve(ctx, req, b)
+	if err != nil {
+		return err
+	}
+	return c.handOut(ctx, b)
+}
+
+// Reserve is TakeFrom without the wait, so that the batches of several queues can share a sync. The caller must await
+// the confirmation before it hands out the messages.
+func (g *Group) Reserve(ctx context.Context, req Request, b *Batch) (*Confirmation, error) {
 	if b == nil {
-		return errNilBatch
+		return nil, errNilBatch
 	}
 	b.reset()
-	_, err := g.take(ctx, req, b)
-	return err
+	result, err := g.take(ctx, req, b)
+	return result.confirmation, err
 }
 
 // taken is the result of a take besides its batch.
 type taken struct {
-	wait receiptWait
+	confirmation *Confirmation
 	// hasNoWork is set if the last plan has found the queue idle or blocked, as outlook describes.
 	hasNoWork bool
 	outlook   outlook
 }
 
-// take is TakeFrom for a batch without leases. It adds to Lost, Corrupt, DeadLetters and IsAtLimit.
+// take is Reserve for a batch without leases. It adds to Lost, Corrupt, DeadLetters and IsAtLimit.
 func (g *Group) take(ctx context.Context, req Request, b *Batch) (taken, error) {
 	g = g.repeatable()
 	t := taking{g: g, q: g.queue(req.Topic, req.QueueID), req: req, b: b, lost: b.Lost, corrupt: b.Corrupt, dead: b.DeadLetters}
@@ -139,7 +146,7 @@ func (g *Group) take(ctx context.Context, req Request, b *Batch) (taken, error) 
 	}
 	if err != nil || len(b.Leases) == 0 {
 		b.reset()
-		t.wait = nil
+		t.confirmation = nil
 	}
 	b.Lost, b.Corrupt, b.DeadLetters = t.lost, t.corrupt, t.dead
 	b.IsAtLimit = wasAtLimit || t.pending >= g.o.MaxPending
@@ -229,12 +236,10 @@ func (t *taking) step(ctx context.Context) (more bool, err error) {
 	if err != nil || deleted || scans && b.NextOffset <= p.offset {
 		return false, err
 	}
-	if g.admit != nil && p.action != deadLetter && len(offsets) > 0 {
-		if err := g.admit(len(offsets), b.Bytes); err != nil {
-			return false, err
-		}
+	if err := t.admit(ctx, p, len(offsets)); err != nil {
+		return false, err
 	}
-	t.wait, err = g.journal.Share(ctx, g.class, func(st *journal.State) error {
+	wait, err := g.journal.Share(ctx, g.class, func(st *journal.State) error {
 		// The plan for a new group also depends on retention.
 		if versionOf(st) != planned || st.Table(t.q.cursor).Len() == 0 {
 			if again, err := g.plan(ctx, st, &t.req, now); err != nil || again != p {
@@ -261,7 +266,25 @@ func (t *taking) step(ctx context.Context) (more bool, err error) {
 		}
 		return t.lease(ctx, t.g.class.WithOrigin(work.Repeatable), st, offsets)
 	})
+	t.confirmation = g.confirmationOf(&t.req, wait)
 	return true, err
+}
+
+// admit returns an error if the messages that a plan has read must not be leased.
+func (t *taking) admit(ctx context.Context, p plan, messages int) error {
+	g := t.g
+	if p.action == deadLetter || messages == 0 {
+		return nil
+	}
+	if g.isOrdered(&t.req) {
+		if err := g.admitOrdered(ctx, &t.req, p.action != leaseNew); err != nil {
+			return err
+		}
+	}
+	if g.admit == nil {
+		return nil
+	}
+	return g.admit(messages, t.b.Bytes)
 }
 
 // outlookOf describes the queue after a plan that is idle or blocked.

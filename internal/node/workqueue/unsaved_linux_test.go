@@ -1,10 +1,12 @@
 package workqueue_test
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -18,6 +20,7 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/replication"
 )
 
 // crowded is a node with jobs in queue 0, on a disk whose free space another file has taken.
@@ -296,5 +299,34 @@ func TestSyncReportsProgressThatAFullDiskKeepsInMemory(t *testing.T) {
 	waitfor.Success(t, "Sync", func() error { return n.store.Sync(ctx) })
 	if left := n.crash().unfinished(); !slices.Equal(left, []int64{2}) {
 		t.Errorf("after a crash, the jobs %v are left", left)
+	}
+}
+
+// elected is the replication of a master that others can depose.
+type elected struct{ parts.Replication }
+
+func (elected) MayBeDeposed() bool { return true }
+
+// A receipt in memory has no record whose confirmation would show that the master is still in office.
+func TestOrderedTakeAsksTheSlavesOnAFullDisk(t *testing.T) {
+	n := startCrowded(t, 3)
+	must(t, n.Ack(ctx, n.expect(one, "a1")...))
+	if !n.isUnsaved() {
+		t.Fatal("the receipt has found space")
+	}
+	var areSilent atomic.Bool
+	store, ordered := parts.Of(n.store), workqueue.Request{Topic: "jobs", Max: 1, Ordered: true}
+	store.Replication = elected{}
+	store.SetReplicas(func() error { return nil }, func(context.Context, int64) (int, error) {
+		if areSilent.Load() {
+			return 0, replication.ErrNotHeld
+		}
+		return 1, nil
+	}, nil)
+	must(t, n.Ack(ctx, n.expect(ordered, "a1")...))
+	areSilent.Store(true)
+	var b workqueue.Batch
+	if is(t, n.TakeFrom(ctx, ordered, &b), replication.ErrNotHeld); len(b.Leases) > 0 {
+		t.Errorf("the job is handed out: %+v", b.Leases)
 	}
 }

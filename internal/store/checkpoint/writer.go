@@ -58,6 +58,7 @@ type Writer struct {
 	appender *commitlog.Appender // nil before Start
 	reserve  *reserve.Reserve    // nil: the log has none
 	syncNow  chan struct{}
+	late     lateSync
 
 	offset atomic.Int64                      // the dispatched position in the state file; stored with mu held
 	last   atomic.Pointer[layout.Checkpoint] // RocketMQ's checkpoint file; stored with mu held

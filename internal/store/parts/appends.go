@@ -69,6 +69,9 @@ type Appends interface {
 	// Submit is warmlog.Store.Put in two steps, for a caller that orders its appends with a lock. After an error other
 	// than ErrFailed nothing was written. wait waits for durability and replicas. It takes the class of its own
 	// caller, which may only depend on the write. Both fail with ErrRole in another term.
+	//
+	// A Flushed store syncs the write also without a call of wait. One of the origin work.Repeatable is in the file
+	// when Submit returns, and its sync begins within 10 ms. That of any other begins at once.
 	Submit(
 		ctx context.Context, class work.Class, term int64, ms ...*message.Message,
 	) (at []Appended, wait func(context.Context, work.Class) error, err error)
