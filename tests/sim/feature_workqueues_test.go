@@ -17,6 +17,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/node/workqueue"
+	"github.com/warmlog/warmlog/internal/store/parts"
 )
 
 const ackWait = 3 * time.Second
@@ -284,12 +285,30 @@ func (w *workQueue) checkTake(p *process, job placed, asked time.Time) {
 	}
 }
 
+// receiptAt returns the moment of a receipt that a node has just handed out. It can be lost with the end of the log,
+// which a kill keeps. That of an ordered job must be confirmed, so only the loss of confirmed records excuses it,
+// unless the master may go on without its slaves.
+func (w *workQueue) receiptAt(p *process) moment {
+	at, store := p.now(), parts.Of(p.Store())
+	isAlone := errors.Is(store.ReplicasRefusal(), parts.ErrTooFew) && (!w.r.hasLease() || w.r.hasFullDisk())
+	switch {
+	case !w.options.Ordered:
+	case !isAlone:
+		at.origin = p.originOf(store.Ends().Visible)
+	case w.r.durability == warmlog.Flushed:
+		return p.nowSynced()
+	}
+	return at
+}
+
+func (r *run) hasFullDisk() bool { return slices.ContainsFunc(r.machines, (*machine).isShortOfSpace) }
+
 // checkInvisible checks that a master repeats no job whose receipt is still valid.
 func (w *workQueue) checkInvisible(p *process, job placed, lease workqueue.Lease) {
 	if w.isMovedBack {
 		return
 	}
-	former, receipt := w.invisible[job], p.now()
+	former, receipt := w.invisible[job], w.receiptAt(p)
 	// The call may have waited for a slow disk since the receipt began. If that gives a time in the future or long ago,
 	// the clock was set during the call, and the beginning is unknown.
 	if waited := time.Since(lease.Until.Add(-ackWait - p.skew)); waited > 0 && waited < 2*callTimeout {
