@@ -34,7 +34,7 @@ func (b *bench) appending(a appends) work {
 		fill := func(st store) (err error) {
 			add := st.append
 			if a.writers > 1 && !s.groupCommit {
-				add = (&groupCommit{store: st}).append
+				add = (&groupCommit{write: st.append}).append
 			}
 			u.stored, elapsed, err = a.run(add, u.capacity, b.appendTime)
 			return err
@@ -84,7 +84,7 @@ func (a appends) run(add func([][]byte) error, maxRecords int, maxTime time.Dura
 
 // groupCommit combines concurrent appends into batches, as an application does for a store with a single writer.
 type groupCommit struct {
-	store   store
+	write   func(records [][]byte) error
 	writing sync.Mutex // taken before mu
 	mu      sync.Mutex
 	pending *group
@@ -112,7 +112,7 @@ func (c *groupCommit) append(records [][]byte) error {
 		c.mu.Lock()
 		c.pending = nil
 		c.mu.Unlock()
-		g.err = c.store.append(g.records)
+		g.err = c.write(g.records)
 		close(g.done)
 	}
 	<-g.done

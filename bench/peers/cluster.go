@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,22 +13,81 @@ import (
 const (
 	replicas     = 3
 	manyWriters  = 64
+	fillWriters  = 512
 	workers      = 8
 	groupName    = "bench"
 	clusterLimit = 5 * time.Minute // for one round of a subject
 )
 
-// A cluster is a log with three replicas in this process. Its calls end with the context of its opening.
-type cluster interface {
-	// append returns when two replicas have the record. Calls may be concurrent.
+// A replicatedLog has three replicas in this process. Its calls end with the context of its opening.
+type replicatedLog interface {
+	// append returns when two replicas have synced the record. Calls may be concurrent.
 	append(record []byte) error
 	// stored returns the number of records of each replica.
 	stored() ([replicas]int, error)
+	Close() error
+}
+
+// A cluster is a replicated log that also serves consumers.
+type cluster interface {
+	replicatedLog
 	// consumer creates a group with one offset, which survives a fail-over. Its function delivers the first n records.
 	consumer() (func(n int, visit func([]byte)) error, error)
 	// workQueue creates a group whose workers share the records as jobs.
 	workQueue() (workQueue, error)
-	Close() error
+}
+
+// clusterPlace is where the replicas of a log run.
+type clusterPlace struct {
+	dirs      [replicas]string
+	addresses []string      // at which the replicas elect their leader
+	delay     time.Duration // of a round trip between two replicas; only warmlog has one
+}
+
+func (p clusterPlace) replica(index int) replicaPlace {
+	return replicaPlace{Dir: p.dirs[index], Index: index, Addresses: p.addresses, delay: p.delay}
+}
+
+// An opener starts the replicas of a log, and returns when it accepts appends.
+type opener[L replicatedLog] func(context.Context, clusterPlace) (L, error)
+
+// withLog opens a log on the disks, calls use, and closes the log.
+func withLog[L replicatedLog](open opener[L], d disks, delay time.Duration, use func(context.Context, L) error) error {
+	ctx, cancel := context.WithTimeout(context.Background(), clusterLimit)
+	defer cancel()
+	addresses, err := reserveAddresses(ctx)
+	if err != nil {
+		return err
+	}
+	l, err := open(ctx, clusterPlace{d.dirs, addresses, delay})
+	if err != nil {
+		return err
+	}
+	return errors.Join(use(ctx, l), l.Close())
+}
+
+// awaitCopies waits until each replica has exactly a number of records.
+func awaitCopies(ctx context.Context, l replicatedLog, records int) error {
+	return retry(ctx, func() error {
+		counts, err := l.stored()
+		if err == nil && counts != [replicas]int{records, records, records} {
+			return fmt.Errorf("the replicas have %v of %d records", counts, records)
+		}
+		return err
+	})
+}
+
+// awaitLeader returns the first of the replicas that leads, as soon as one does.
+func awaitLeader[R comparable](ctx context.Context, all []R, leads func(R) bool) (leader R, err error) {
+	err = retry(ctx, func() error {
+		i := slices.IndexFunc(all, leads)
+		if i < 0 {
+			return errors.New("no replica is the leader")
+		}
+		leader = all[i]
+		return nil
+	})
+	return leader, err
 }
 
 // A workQueue repeats each job until a worker acknowledges it.
@@ -43,7 +102,6 @@ type workQueue interface {
 type clusterRun struct {
 	cluster
 	ctx     context.Context
-	memory  memory
 	records int
 }
 
@@ -53,85 +111,47 @@ func (b *bench) replicated(records int, f func(clusterRun) ([]float64, error)) w
 		if s.openCluster == nil {
 			return nil, nil
 		}
-		dir, err := os.MkdirTemp(b.dir, "")
-		if err != nil {
-			return nil, err
-		}
-		// The next subject must not wait for this deletion.
-		defer func() { err = errors.Join(err, os.RemoveAll(dir), withFile(b.dir, (*os.File).Sync)) }()
-		ctx, cancel := context.WithTimeout(context.Background(), clusterLimit)
-		defer cancel()
-		c, err := s.openCluster(ctx, dir)
-		if err != nil {
-			return nil, err
-		}
-		times, err = f(clusterRun{c, ctx, b.memory, records})
-		return times, errors.Join(err, c.Close())
+		err = b.onLocalDisk(func(d disks) error {
+			return withLog(s.openCluster, d, 0, func(ctx context.Context, c cluster) (err error) {
+				times, err = f(clusterRun{c, ctx, records})
+				return err
+			})
+		})
+		return times, err
 	}
 }
 
-func (r clusterRun) oneWriter() ([]float64, error)   { return r.appending(1) }
-func (r clusterRun) manyWriters() ([]float64, error) { return r.appending(manyWriters) }
-
-// appending measures the time per record, and then verifies the records.
-func (r clusterRun) appending(writers int) ([]float64, error) {
-	var elapsed time.Duration
-	err := r.memory.during(replicas*r.records*tableSize, func() (err error) {
-		elapsed, err = r.fill(writers)
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	_, err = r.consume()
-	return per(elapsed, r.records-1), err
-}
-
-// fill appends the records, and returns the time for all but the first. It then waits until each replica has them.
-func (r clusterRun) fill(writers int) (time.Duration, error) {
+// fill appends the records, and waits until each replica has them.
+func (r clusterRun) fill() error {
 	add := func(batch [][]byte) error { return r.append(batch[0]) }
-	_, elapsed, err := appends{size: tableSize, batch: 1, writers: writers}.run(add, r.records, clusterLimit)
+	_, _, err := appends{size: tableSize, batch: 1, writers: fillWriters}.run(add, r.records, clusterLimit)
 	if err != nil {
-		return 0, err
-	}
-	return elapsed, retry(r.ctx, func() error {
-		counts, err := r.stored()
-		for _, n := range counts {
-			if err == nil && n != r.records {
-				return fmt.Errorf("the replicas have %v of %d records", counts, r.records)
-			}
-		}
 		return err
-	})
+	}
+	return awaitCopies(r.ctx, r, r.records)
 }
 
 // stream measures the time per record of a consumer that reads a resident log.
 func (r clusterRun) stream() ([]float64, error) {
-	if _, err := r.fill(manyWriters); err != nil {
+	if err := r.fill(); err != nil {
 		return nil, err
 	}
-	elapsed, err := r.consume()
-	return per(elapsed, r.records), err
-}
-
-// consume compares all records, and returns the time for that.
-func (r clusterRun) consume() (time.Duration, error) {
 	deliver, err := r.consumer()
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	t := newTally(r.records, tableSize)
 	start := time.Now()
 	if err := deliver(r.records, t.visit); err != nil {
-		return 0, err
+		return nil, err
 	}
-	return time.Since(start), t.complete()
+	return per(time.Since(start), r.records), t.complete()
 }
 
 // jobs measures the time per job of workers that empty a work queue. They take as many jobs as there are, so a job
 // that is delivered twice leaves another one missing.
 func (r clusterRun) jobs() ([]float64, error) {
-	if _, err := r.fill(manyWriters); err != nil {
+	if err := r.fill(); err != nil {
 		return nil, err
 	}
 	queue, err := r.workQueue()

@@ -51,13 +51,12 @@ func TestSkippedWorkOfClusterIsDetected(t *testing.T) {
 		work func(clusterRun) ([]float64, error)
 		want string
 	}{
-		{lazyCluster{lacksReplica: true}, clusterRun.manyWriters, "the replicas have"},
-		{lazyCluster{dropsRecord: true}, clusterRun.oneWriter, "record 1 is missing"},
+		{lazyCluster{lacksReplica: true}, clusterRun.stream, "the replicas have"},
 		{lazyCluster{dropsRecord: true}, clusterRun.stream, "record 1 is missing"},
 		{lazyCluster{dropsRecord: true}, clusterRun.jobs, "record 1 is missing"},
 		{lazyCluster{skipsJobs: true}, clusterRun.jobs, "100 of 100 jobs are not acknowledged"},
 	} {
-		b := bench{dir: t.TempDir(), memory: warm}
+		b := bench{dir: t.TempDir()}
 		_, err := b.replicated(100, func(r clusterRun) ([]float64, error) {
 			r.ctx, test.lazy.cancel = context.WithCancel(r.ctx)
 			defer test.lazy.cancel()

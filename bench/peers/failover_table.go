@@ -31,7 +31,7 @@ func (b *bench) faultTable(out io.Writer) error {
 	fmt.Fprintln(out, "| event | subject | median | maximum | failed | acknowledged | lost | leader coordinated |")
 	fmt.Fprintln(out, "| --- | --- | ---: | ---: | ---: | ---: | ---: | ---: |")
 	for _, f := range selected {
-		results, err := alternate(b, b.outages(f))
+		results, err := alternate(b, subjects, b.outages(f))
 		if err != nil {
 			return fmt.Errorf("%s: %w", f.name, err)
 		}

@@ -5,16 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
-
-	"github.com/warmlog/warmlog/internal/testing/testport"
 )
 
 const (
@@ -29,46 +25,41 @@ var jetStreamConfig = jetstream.StreamConfig{Name: topic, Storage: jetstream.Fil
 // consumer that it uses, so that no call is forwarded.
 type jetCluster struct {
 	ctx       context.Context
+	syncs     bool // a server syncs each record before it confirms it, which is not its default
 	servers   []*server.Server
 	conns     []*nats.Conn
 	publisher jetstream.JetStream
 }
 
-func openJetCluster(ctx context.Context, dir string) (cluster, error) {
-	// Each server needs a route when it starts, even the first. So the address of the first is chosen in advance.
-	seed, release, err := testport.Reserve()
-	if err != nil {
-		return nil, err
-	}
-	defer release()
-	c := &jetCluster{ctx: ctx}
-	err = c.startServers(dir, netip.MustParseAddrPort(seed))
-	if err == nil {
-		err = c.createStream()
-	}
-	if err != nil {
+func openJetCluster(ctx context.Context, p clusterPlace) (cluster, error) {
+	c := &jetCluster{ctx: ctx, syncs: true}
+	if err := c.start(p); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	return c, nil
 }
 
-func (c *jetCluster) startServers(dir string, seed netip.AddrPort) error {
-	for i, port := range [replicas]int{int(seed.Port()), server.RANDOM_PORT, server.RANDOM_PORT} {
-		if err := c.startServer(dir, i, port, []string{seed.String()}); err != nil {
+func (c *jetCluster) start(p clusterPlace) error {
+	for i := range replicas {
+		if err := c.startServer(p.replica(i)); err != nil {
 			return err
 		}
 	}
-	return nil
+	return c.createStream()
 }
 
-// startServer adds a server, which listens for other servers at a port and connects to the routes.
-func (c *jetCluster) startServer(dir string, index, port int, routes []string) error {
-	name := fmt.Sprint("server", index)
+// startServer adds a server, which listens for the other servers at its address, and connects to theirs.
+func (c *jetCluster) startServer(p replicaPlace) error {
+	own, err := netip.ParseAddrPort(p.Addresses[p.Index])
+	if err != nil {
+		return err
+	}
+	name := fmt.Sprint("server", p.Index)
 	s, err := server.NewServer(&server.Options{
 		ServerName: name, Host: loopback, Port: server.RANDOM_PORT, NoLog: true, NoSigs: true,
-		JetStream: true, StoreDir: filepath.Join(dir, name),
-		Cluster: server.ClusterOpts{Name: "bench", Host: loopback, Port: port},
-		Routes:  server.RoutesFromStr("nats://" + strings.Join(routes, ",nats://")),
+		JetStream: true, StoreDir: p.Dir, SyncAlways: c.syncs,
+		Cluster: server.ClusterOpts{Name: "bench", Host: loopback, Port: int(own.Port())},
+		Routes:  server.RoutesFromStr("nats://" + strings.Join(p.Addresses, ",nats://")),
 	})
 	if err != nil {
 		return err
@@ -120,17 +111,11 @@ func (c *jetCluster) createStream() error {
 
 // connect waits until a server is a leader, and returns a new client of it.
 func (c *jetCluster) connect(leads func(*server.Server) bool) (jetstream.JetStream, error) {
-	var leader int
-	err := retry(c.ctx, func() error {
-		if leader = slices.IndexFunc(c.servers, leads); leader < 0 {
-			return errors.New("no server is the leader")
-		}
-		return nil
-	})
+	leader, err := awaitLeader(c.ctx, c.servers, leads)
 	if err != nil {
 		return nil, err
 	}
-	conn, err := nats.Connect(c.servers[leader].ClientURL(), nats.InProcessServer(c.servers[leader]))
+	conn, err := nats.Connect(leader.ClientURL(), nats.InProcessServer(leader))
 	if err != nil {
 		return nil, err
 	}

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"net"
-	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -20,7 +19,7 @@ func TestJetStreamSaysWhyItCannotStart(t *testing.T) {
 	c := &jetCluster{ctx: ctx}
 	defer c.Close()
 
-	err = c.startServers(t.TempDir(), netip.MustParseAddrPort(taken.Addr().String()))
+	err = c.startServer(replicaPlace{Dir: t.TempDir(), Addresses: []string{taken.Addr().String()}})
 	if err == nil || !strings.Contains(err.Error(), "address already in use") {
 		t.Errorf("got %v, want an error about the port in use", err)
 	}

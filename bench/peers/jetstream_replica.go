@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"net/netip"
 	"slices"
 	"time"
 
@@ -21,11 +20,8 @@ type jetReplica struct {
 
 func openJetReplica(ctx context.Context, p replicaPlace) (replica, error) {
 	r := &jetReplica{jetCluster{ctx: ctx}}
-	own, err := netip.ParseAddrPort(p.Addresses[p.Index])
+	err := r.startServer(p)
 	if err != nil {
-		return nil, err
-	}
-	if err := r.startServer(p.Dir, p.Index, int(own.Port()), p.Addresses); err != nil {
 		return nil, err
 	}
 	if r.publisher, err = r.connect(func(*server.Server) bool { return true }); err != nil {

@@ -25,6 +25,8 @@ type bench struct {
 	settle, watch      time.Duration  // for which the writers work before a fault, and after that of a follower
 	rest               time.Duration  // of a writer between two appends at most, in the rounds of faults
 	load               time.Duration  // of the check with full load
+	durable            bool           // compare durable appends with three replicas, instead of all other work
+	period, delay      time.Duration  // of each load in that comparison, and of a round trip between warmlog's nodes
 	rows, stores       *regexp.Regexp // nil: all
 
 	fixtures      map[fixtureKey]*fixture
@@ -46,6 +48,9 @@ func main() {
 	flag.DurationVar(&b.rest, "rest", defaultRest, "longest rest of a writer between two appends, around a fault")
 	flag.DurationVar(&b.load, "load", 10*time.Minute, "duration of the row \"check: full load\"")
 	flag.DurationVar(&b.watch, "watch", defaultWatch, "shortest time for which appends go on after a follower's fault")
+	flag.BoolVar(&b.durable, "durable", false, "compare only appends that two of three replicas have synced")
+	flag.DurationVar(&b.period, "period", time.Second, "with -durable: time for which each load is measured in a round")
+	flag.DurationVar(&b.delay, "delay", 0, "with -durable: measure only warmlog, with this round trip between nodes")
 	flag.Func("rows", "measure only the rows that match a `regexp`, and draw no plots", compile(&b.rows))
 	flag.Func("stores", "measure only the subjects that match a `regexp`, and draw no plots", compile(&b.stores))
 	flag.Parse()
@@ -68,10 +73,16 @@ func (b *bench) run(out io.Writer) (err error) {
 	if b.logMiB < 1 || b.rounds < 1 {
 		return errors.New("-log and -rounds must be at least 1")
 	}
+	if b.delay != 0 && !b.durable {
+		return errors.New("-delay needs -durable")
+	}
 	if b.dir, err = os.MkdirTemp(b.dir, "peers"); err != nil {
 		return err
 	}
 	defer os.RemoveAll(b.dir)
+	if b.durable {
+		return b.compareDurable(out)
+	}
 	b.fixtures = map[fixtureKey]*fixture{}
 	rows, err := b.table(out)
 	if err == nil {
@@ -80,11 +91,14 @@ func (b *bench) run(out io.Writer) (err error) {
 	if err == nil {
 		err = b.checkTable(out)
 	}
-	if err != nil || b.plots == "" || b.rows != nil || b.stores != nil {
+	if err != nil || !b.draws() {
 		return err
 	}
 	return b.draw(rows)
 }
+
+// draws reports whether the run writes plots. Those of a selection would replace the complete ones.
+func (b *bench) draws() bool { return b.plots != "" && b.rows == nil && b.stores == nil }
 
 // records returns the length of a log, in whole batches. To bound the run time, small records do not make it longer.
 func (b *bench) records(size int) int {
@@ -103,10 +117,10 @@ func quantile(values []float64, q float64) float64 {
 	return slices.Sorted(slices.Values(values))[int(q*float64(len(values)))]
 }
 
-func (b *bench) measure(w work) (result, error) { return alternate(b, w) }
+func (b *bench) measure(w work) (result, error) { return alternate(b, subjects, w) }
 
 // alternate lets the subjects take turns, so that a change of the machine's speed affects all of them.
-func alternate[T float64 | outage](b *bench, w func(subject) ([]T, error)) ([][]T, error) {
+func alternate[T float64 | outage | sample](b *bench, subjects []subject, w func(subject) ([]T, error)) ([][]T, error) {
 	r := make([][]T, len(subjects))
 	for round := range b.rounds {
 		for turn := range subjects {

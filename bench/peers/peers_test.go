@@ -16,9 +16,9 @@ func TestTinyRunWritesTableAndPlots(t *testing.T) {
 		t.Fatal(err)
 	}
 	// raft-wal has a dash in two rows of appends, and wlog in four rows of random reads. Six subjects have no
-	// replication, and so a dash in four more rows.
-	if table := out.String(); strings.Count(table, "| **") != 15 || strings.Count(table, " – ") != 30 {
-		t.Errorf("want 15 winners and 30 dashes:\n%s", table)
+	// replication, and so a dash in two more rows.
+	if table := out.String(); strings.Count(table, "| **") != 13 || strings.Count(table, " – ") != 18 {
+		t.Errorf("want 13 winners and 18 dashes:\n%s", table)
 	}
 	for _, name := range []string{"append.svg", "read.svg", "replay.svg"} {
 		if svg, err := os.ReadFile(filepath.Join(b.plots, name)); !strings.Contains(string(svg), "warmlog") {

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/base/wake"
-	"github.com/warmlog/warmlog/internal/testing/testport"
 )
 
 // processGroup runs each replica in a process of its own, so that it can be killed or stopped.
@@ -51,14 +50,9 @@ func (g *processGroup) close() {
 }
 
 // start starts all replicas. It gives each of them an index, an address, and its directory.
-func (g *processGroup) start(place replicaPlace, d disks) error {
-	for range replicas {
-		address, release, err := testport.Reserve()
-		if err != nil {
-			return err
-		}
-		context.AfterFunc(g.ctx, release)
-		place.Addresses = append(place.Addresses, address)
+func (g *processGroup) start(place replicaPlace, d disks) (err error) {
+	if place.Addresses, err = reserveAddresses(g.ctx); err != nil {
+		return err
 	}
 	for i := range replicas {
 		own := place

@@ -60,6 +60,8 @@ type replicaPlace struct {
 	Apart     bool          // the role of the coordinator must not move to the leader
 	Rest      time.Duration // limits the random time between two appends of a writer
 	FullLoad  bool          // the replica deletes old records, and reports only a sample of its appends
+
+	delay time.Duration // see clusterPlace
 }
 
 // A command goes to the process of a replica, which reports one answer.

@@ -33,8 +33,10 @@ type subject struct {
 	name string
 	open func(dir string, u usage) (store, error)
 	// openCluster and openReplica are nil for a subject without replication.
-	openCluster func(ctx context.Context, dir string) (cluster, error)
+	openCluster func(ctx context.Context, p clusterPlace) (cluster, error)
 	openReplica func(ctx context.Context, p replicaPlace) (replica, error)
+	// openLog is the only function of the subjects in the durable comparison.
+	openLog func(ctx context.Context, p clusterPlace) (replicatedLog, error)
 
 	groupCommit bool // append may be called concurrently, and the calls share syncs
 	alwaysSyncs bool

@@ -42,10 +42,8 @@ func (b *bench) table(out io.Writer) (map[string]result, error) {
 		{"read 1 at random, second read", resident(reads{n: 1, random: true, second: true})},
 		{"open a closed store", b.filled(tableSize, opening)},
 		{"read 32 in order from disk", b.filled(tableSize, fromDisk)},
-		{"3 replicas: append, one writer", b.replicated(b.records(tableSize)/8, clusterRun.oneWriter)},
-		{"3 replicas: append, 64 writers", b.replicated(b.records(tableSize), clusterRun.manyWriters)},
-		{"3 replicas: consume a stream", b.replicated(b.records(tableSize), clusterRun.stream)},
-		{"3 replicas: take and acknowledge a job, 8 workers", b.replicated(b.records(tableSize)/4, clusterRun.jobs)},
+		{"3 replicas: consume a stream", b.replicated(b.records(tableSize)/2, clusterRun.stream)},
+		{"3 replicas: take and acknowledge a job, 8 workers", b.replicated(b.records(tableSize)/16, clusterRun.jobs)},
 	}
 	rows = slices.DeleteFunc(rows, func(r row) bool { return !selects(b.rows, r.name) })
 	results := map[string]result{}

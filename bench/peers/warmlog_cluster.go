@@ -4,67 +4,47 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 
-	"github.com/warmlog/warmlog"
 	warmgroup "github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
-	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/schedule"
 )
 
-// warmlogCluster is a master that waits for one of its two slaves. The records are in one queue.
+// warmlogCluster is three nodes with default options, which elect their master. The records are in one queue.
 type warmlogCluster struct {
 	ctx       context.Context
-	nodes     []*node.Node // the master is the first
+	replicas  []*warmlogReplica
+	master    *warmlogReplica
 	scheduler *schedule.Scheduler
 }
 
-func openWarmlogCluster(ctx context.Context, dir string) (cluster, error) {
+func openWarmlogCluster(ctx context.Context, p clusterPlace) (cluster, error) {
 	c := &warmlogCluster{ctx: ctx}
-	if err := c.start(dir); err != nil {
+	if err := c.start(p); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	return c, nil
 }
 
-func (c *warmlogCluster) start(dir string) error {
+func (c *warmlogCluster) start(p clusterPlace) (err error) {
 	for i := range replicas {
-		o := node.Options{ClientAddress: fmt.Sprint("node", i)}
-		o.Store.Durability = warmlog.Written // JetStream does not wait for a sync either
-		o.Replication = replication.Options{Listen: "127.0.0.1:0", Acks: 1}
-		if i > 0 {
-			o.Replication.Master = replication.At(c.master().Replication().Address().String())
-		}
-		n, err := node.Open(c.ctx, filepath.Join(dir, o.ClientAddress), o)
+		r, err := openWarmlogNode(c.ctx, p.replica(i))
 		if err != nil {
 			return err
 		}
-		c.nodes = append(c.nodes, n)
+		c.replicas = append(c.replicas, r)
 	}
-	if err := c.master().Ready(c.ctx); err != nil {
-		return err
-	}
-	return retry(c.ctx, func() error {
-		if inSync := c.master().Status().Replication.InSync; len(inSync) < replicas {
-			return fmt.Errorf("only %v are in sync", inSync)
-		}
-		return nil
-	})
-}
-
-func (c *warmlogCluster) master() *node.Node { return c.nodes[0] }
-
-func (c *warmlogCluster) append(record []byte) error {
-	_, err := c.master().Append(c.ctx, &message.Message{Topic: topic, Body: record})
+	c.master, err = awaitLeader(c.ctx, c.replicas, func(r *warmlogReplica) bool { return r.leads() && r.whole(c.ctx) })
 	return err
 }
 
+func (c *warmlogCluster) append(record []byte) error { return c.master.append(c.ctx, record) }
+
 func (c *warmlogCluster) stored() (counts [replicas]int, err error) {
-	for i, n := range c.nodes {
-		end, err := n.Store().QueueEnd(c.ctx, topic, 0)
+	for i, r := range c.replicas {
+		end, err := r.node.Store().QueueEnd(c.ctx, topic, 0)
 		if err != nil {
 			return counts, err
 		}
@@ -78,7 +58,7 @@ func (c *warmlogCluster) consumer() (func(int, func([]byte)) error, error) {
 		ctx, cancel := context.WithCancel(c.ctx)
 		defer cancel()
 		o := node.ConsumeOptions{Topic: topic, Group: groupName}
-		err := c.master().Consume(ctx, o, func(records []message.View) error {
+		err := c.master.node.Consume(ctx, o, func(records []message.View) error {
 			for i := range records {
 				visit(records[i].Body())
 			}
@@ -95,7 +75,7 @@ func (c *warmlogCluster) consumer() (func(int, func([]byte)) error, error) {
 }
 
 func (c *warmlogCluster) workQueue() (_ workQueue, err error) {
-	if c.scheduler, err = schedule.Open(c.master().Store(), schedule.Options{}); err != nil {
+	if c.scheduler, err = schedule.Open(c.master.node.Store(), schedule.Options{}); err != nil {
 		return nil, err
 	}
 	g, err := warmgroup.Open(c.scheduler, groupName, warmgroup.Options{Topics: []string{topic}})
@@ -106,8 +86,12 @@ func (c *warmlogCluster) Close() (err error) {
 	if c.scheduler != nil {
 		err = c.scheduler.Close()
 	}
-	for _, n := range slices.Backward(c.nodes) {
-		err = errors.Join(err, n.Close())
+	// A node needs a majority of the voters while it closes.
+	for _, r := range slices.Backward(c.replicas) {
+		err = errors.Join(err, r.node.Close())
+	}
+	for _, r := range c.replicas {
+		err = errors.Join(err, r.voter.Close())
 	}
 	return err
 }

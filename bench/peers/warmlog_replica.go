@@ -26,10 +26,18 @@ type warmlogReplica struct {
 	lease   *raftlease.Lease // that the node uses
 }
 
-func openWarmlogReplica(ctx context.Context, p replicaPlace) (_ replica, err error) {
-	r := warmlogReplica{address: p.Addresses[p.Index]}
+func openWarmlogReplica(ctx context.Context, p replicaPlace) (replica, error) {
+	return openWarmlogNode(ctx, p)
+}
+
+func openWarmlogNode(ctx context.Context, p replicaPlace) (_ *warmlogReplica, err error) {
+	r := &warmlogReplica{address: p.Addresses[p.Index]}
+	var network replication.Network
+	if p.delay > 0 {
+		network = distantNetwork{p.delay}
+	}
 	r.voter, err = raftlease.Open(raftlease.Options{
-		Voters: p.Addresses, Listen: r.address, Dir: filepath.Join(p.Dir, "voter"),
+		Voters: p.Addresses, Listen: r.address, Dir: filepath.Join(p.Dir, "voter"), Network: network,
 	})
 	if err != nil {
 		return nil, err
@@ -43,7 +51,9 @@ func openWarmlogReplica(ctx context.Context, p replicaPlace) (_ replica, err err
 	}
 	o := node.Options{
 		ClientAddress: fmt.Sprint("node", p.Index),
-		Replication:   replication.Options{Listen: loopback + ":0", Lease: r.lease, Init: p.Index == 0},
+		Replication: replication.Options{
+			Listen: loopback + ":0", Lease: r.lease, Init: p.Index == 0, Network: network,
+		},
 	}
 	if p.FullLoad {
 		o.Store.Retention.MaxBytes = fullLoadBytes
@@ -55,17 +65,17 @@ func openWarmlogReplica(ctx context.Context, p replicaPlace) (_ replica, err err
 	return r, nil
 }
 
-func (r warmlogReplica) leads() bool { return r.node.Replication().Status().Accepts }
+func (r *warmlogReplica) leads() bool { return r.node.Replication().Status().Accepts }
 
-func (r warmlogReplica) epoch() int64 { return r.node.Replication().Epoch() }
+func (r *warmlogReplica) epoch() int64 { return r.node.Replication().Epoch() }
 
-func (r warmlogReplica) coordinates(ctx context.Context) bool {
+func (r *warmlogReplica) coordinates(ctx context.Context) bool {
 	voters, err := r.voter.Voters(ctx)
 	isOwnLeader := func(v raftlease.Voter) bool { return v.Leads && v.Address == r.address }
 	return err == nil && slices.ContainsFunc(voters, isOwnLeader)
 }
 
-func (r warmlogReplica) whole(ctx context.Context) bool {
+func (r *warmlogReplica) whole(ctx context.Context) bool {
 	voters, err := r.voter.Voters(ctx)
 	if err != nil || slices.ContainsFunc(voters, func(v raftlease.Voter) bool { return !v.Votes || !v.Answers }) {
 		return false
@@ -75,14 +85,14 @@ func (r warmlogReplica) whole(ctx context.Context) bool {
 	return err == nil && len(c.InSync) == replicas && r.node.Replication().Acks() > 0
 }
 
-func (r warmlogReplica) stepDown(ctx context.Context) error { return r.node.HandOver(ctx) }
+func (r *warmlogReplica) stepDown(ctx context.Context) error { return r.node.HandOver(ctx) }
 
-func (r warmlogReplica) append(ctx context.Context, record []byte) error {
+func (r *warmlogReplica) append(ctx context.Context, record []byte) error {
 	_, err := r.node.Append(ctx, &message.Message{Topic: topic, Body: record})
 	return err
 }
 
-func (r warmlogReplica) read(ctx context.Context, visit func([]byte)) error {
+func (r *warmlogReplica) read(ctx context.Context, visit func([]byte)) error {
 	end, err := r.node.Store().QueueEnd(ctx, topic, 0)
 	if err != nil || end == 0 {
 		return err
@@ -99,6 +109,6 @@ func (r warmlogReplica) read(ctx context.Context, visit func([]byte)) error {
 	return nil
 }
 
-func (r warmlogReplica) stop() error {
+func (r *warmlogReplica) stop() error {
 	return errors.Join(r.node.HandOver(context.Background()), r.node.Close(), r.lease.Close(), r.voter.Close())
 }

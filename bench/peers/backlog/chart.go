@@ -4,15 +4,13 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 
+	"github.com/warmlog/warmlog/bench/peers/internal/svg"
 	"github.com/warmlog/warmlog/internal/testing/backlog"
 )
 
 // The layout of the chart, in pixels. Each row of the table is a block with a line for each system.
 const (
-	chartWidth  = 840
-	chartMargin = 16
 	headHeight  = 62
 	titleHeight = 26 // of a block
 	lineHeight  = 21
@@ -22,23 +20,9 @@ const (
 	timeLeft, timeWidth = 440, 300
 )
 
-// chartStyle follows the reader's colour scheme. The chart has a background of its own, so that it stays legible on a
-// page with the other scheme.
-const chartStyle = `<style>
-text { font: 13px system-ui, -apple-system, "Segoe UI", Helvetica, Arial, sans-serif; fill: #1f2328 }
-.paper { fill: #fff } .grid { stroke: #dde1e6 } .strong { font-weight: 600 } .note { font-size: 12px; fill: #59636e }
-.own { fill: #d55e00; stroke: #d55e00 } .peer { fill: #6e8098; stroke: #6e8098 }
-.idle { fill: #fff; stroke-width: 1.5 } .figure { stroke: #fff; stroke-width: 4; paint-order: stroke }
-@media (prefers-color-scheme: dark) {
-  text { fill: #e6edf3 } .grid { stroke: #30363d } .note { fill: #9198a1 } .figure { stroke: #0d1117 }
-  .own { fill: #f0883e; stroke: #f0883e } .peer { fill: #8496ad; stroke: #8496ad } .paper, .idle { fill: #0d1117 }
-}
-</style>
-`
-
 // canvas collects the elements of the chart.
 type canvas struct {
-	strings.Builder
+	svg.Canvas
 	maxRate rate // at the right end of the left axis
 	decades int  // of the right axis, which is logarithmic and begins at 1 ms
 }
@@ -59,13 +43,9 @@ func (all results) chart() string {
 	c.ticks(y)
 	if slices.ContainsFunc(all, series.isProvisional) {
 		y += lineHeight
-		c.text(chartMargin, y, "note", provisionalNote)
+		c.Text(svg.Margin, y, "note", provisionalNote)
 	}
-	return fmt.Sprintf(`<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%g" viewBox="0 0 %[1]d %[2]g">
-<title>The rate of a backlog, and the 99th percentile of sends with and without it</title>
-%s<rect class="paper" width="100%%" height="100%%" rx="6"/>
-%s</svg>
-`, chartWidth, y+chartMargin, chartStyle, c.String())
+	return c.Picture("The rate of a backlog, and the 99th percentile of sends with and without it", y)
 }
 
 func (c *canvas) rateX(r rate) float64 { return rateLeft + rateWidth*float64(r/c.maxRate) }
@@ -90,13 +70,13 @@ func (c *canvas) eachTick(visit func(x float64, text string)) {
 }
 
 func (c *canvas) head() {
-	c.text(rateLeft, 26, "strong", "Rate of the backlog, MB/s")
-	c.text(rateLeft, 45, "note", "more is better")
-	c.text(timeLeft, 26, "strong", "99th percentile of sends, ms")
-	c.dot(timeLeft+5, 41, "peer idle")
-	c.text(timeLeft+15, 45, "note", "without the backlog")
-	c.dot(timeLeft+150, 41, "peer")
-	c.text(timeLeft+160, 45, "note", "with it; less is better")
+	c.Text(rateLeft, 26, "strong", "Rate of the backlog, MB/s")
+	c.Text(rateLeft, 45, "note", "more is better")
+	c.Text(timeLeft, 26, "strong", "99th percentile of sends, ms")
+	c.Dot(timeLeft+5, 41, "peer idle")
+	c.Text(timeLeft+15, 45, "note", "without the backlog")
+	c.Dot(timeLeft+150, 41, "peer")
+	c.Text(timeLeft+160, 45, "note", "with it; less is better")
 }
 
 func (c *canvas) ticks(y float64) {
@@ -107,7 +87,7 @@ func (c *canvas) ticks(y float64) {
 
 // block draws the systems that have a row, and returns the lower edge.
 func (c *canvas) block(top float64, all results, r row) (bottom float64) {
-	c.text(chartMargin, top+titleHeight-9, "strong", "A group returns to "+r.title())
+	c.Text(svg.Margin, top+titleHeight-9, "strong", "A group returns to "+r.title())
 	top += titleHeight
 	measured := slices.DeleteFunc(slices.Clone(all), func(s series) bool { return s.Row != r })
 	bottom = top + float64(len(measured)*lineHeight)
@@ -126,31 +106,21 @@ func (c *canvas) line(y float64, all results, s series) {
 	if s.System == warmlog {
 		colour, weight = "own", " strong"
 	}
-	baseline := y + 4.5
-	c.text(chartMargin, baseline, "name"+weight, string(s.System))
+	baseline := y + svg.Baseline
+	c.Text(svg.Margin, baseline, "name"+weight, string(s.System))
 
 	end := c.rateX(s.backlog())
-	fmt.Fprintf(c, `<rect class="%s" x="%d" y="%g" width="%.1f" height="13"/>`+"\n",
-		colour, rateLeft, y-6.5, end-rateLeft)
-	c.text(end+6, baseline, "figure"+weight, label(s, s.backlog()))
+	c.Bar(rateLeft, y, end-rateLeft, colour)
+	c.Text(end+6, baseline, "figure"+weight, label(s, s.backlog()))
 
 	loaded := c.timeX(s.sendP99())
 	right, text := loaded, label(s, s.sendP99())
 	if idle, found := all.find(s.System, s.Row.idle()); found {
 		x := c.timeX(idle.sendP99())
 		fmt.Fprintf(c, `<path class="%s" d="M%.1f %gH%.1f" stroke-width="2"/>`+"\n", colour, x, y, loaded)
-		c.dot(x, y, colour+" idle")
+		c.Dot(x, y, colour+" idle")
 		right, text = max(x, loaded), label(idle, idle.sendP99())+" → "+text
 	}
-	c.dot(loaded, y, colour)
-	c.text(right+11, baseline, "figure"+weight, text)
-}
-
-// text draws a text that has no markup.
-func (c *canvas) text(x, y float64, classes, text string) {
-	fmt.Fprintf(c, `<text class="%s" x="%.1f" y="%g">%s</text>`+"\n", classes, x, y, text)
-}
-
-func (c *canvas) dot(x, y float64, classes string) {
-	fmt.Fprintf(c, `<circle class="%s" cx="%.1f" cy="%g" r="4.5"/>`+"\n", classes, x, y)
+	c.Dot(loaded, y, colour)
+	c.Text(right+11, baseline, "figure"+weight, text)
 }

@@ -5,6 +5,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"github.com/warmlog/warmlog/bench/peers/internal/svg"
 )
 
 const (
@@ -28,11 +30,9 @@ func (all results) backlogRows() (rows []row) {
 
 // label formats a figure of a series: with one decimal below 10, and with commas between thousands.
 func label[F ~float64](s series, figure F) string {
-	text := fmt.Sprintf("%.0f", float64(figure))
+	text := svg.Thousands(float64(figure))
 	if figure < 9.95 {
 		text = fmt.Sprintf("%.1f", float64(figure))
-	} else if len(text) > 3 {
-		text = text[:len(text)-3] + "," + text[len(text)-3:]
 	}
 	if s.isProvisional() {
 		text += provisionalMark

@@ -19,6 +19,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+const unmountLimit = 30 * time.Second
+
 // Volume is a cloud volume that the program in bench/volume serves.
 type Volume struct {
 	Dir    string // the mount point
@@ -114,10 +116,22 @@ func (v *Volume) Remove() error {
 	if v.formerReadAhead != nil { // the next user of the loop device would inherit the setting
 		restored = os.WriteFile(v.readAheadFile(), v.formerReadAhead, 0)
 	}
-	if err := errors.Join(restored, v.input.Close(), v.program.Wait()); err != nil {
+	if err := errors.Join(restored, v.input.Close(), v.awaitExit()); err != nil {
 		return fmt.Errorf("remove the volume: %w", err)
 	}
 	return nil
+}
+
+// awaitExit gives up if a file on the volume stays open. The program then ends when the owner of that file does.
+func (v *Volume) awaitExit() error {
+	exited := make(chan error, 1)
+	go func() { exited <- v.program.Wait() }()
+	select {
+	case err := <-exited:
+		return err
+	case <-time.After(unmountLimit):
+		return fmt.Errorf("%s is still in use after %v", v.Dir, unmountLimit)
+	}
 }
 
 // Transferred returns the bytes that the device has read and written so far.
