@@ -19,6 +19,13 @@ type site struct {
 	home     string         // for settings and logs
 	data     string         // for messages; the broker creates it
 	address  netip.AddrPort // for clients; a broker may also use the ports one above and two below
+	disk     disk           // that has data
+	env      []string       // of the broker
+
+	// Only a broker with a lease uses these.
+	index  int
+	voters []string // the addresses of all, by index
+	probes string   // the address of /readyz
 }
 
 // writeSettings writes a file of KEY=VALUE lines, and returns its path.
@@ -32,7 +39,7 @@ var javaHeap = []string{"java", "-Xms1g", "-Xmx1g", "-XX:+AlwaysPreTouch", "-XX:
 
 // runBroker runs a command line until the context ends, and then kills the process. If the broker exits before that,
 // the error has the end of its output.
-func runBroker(ctx context.Context, s site, line, env []string) error {
+func runBroker(ctx context.Context, s site, line []string) error {
 	line, err := self(execRole, line...)
 	if err != nil {
 		return err
@@ -43,7 +50,7 @@ func runBroker(ctx context.Context, s site, line, env []string) error {
 	}
 	defer output.Close()
 	cmd := exec.CommandContext(ctx, line[0], line[1:]...)
-	cmd.Dir, cmd.Env = s.home, append(os.Environ(), env...)
+	cmd.Dir, cmd.Env = s.home, append(os.Environ(), s.env...)
 	cmd.Stdout, cmd.Stderr = output, output
 	// In a process group of its own, the broker does not begin a slow shutdown after Ctrl-C.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}

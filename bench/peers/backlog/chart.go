@@ -16,9 +16,12 @@ const (
 	lineHeight  = 21
 	blockGap    = 8
 
-	rateLeft, rateWidth = 104, 260
-	timeLeft, timeWidth = 440, 300
+	rateLeft, rateWidth = 140, 260
+	timeLeft, timeWidth = 470, 270
 )
+
+const syncNote = "warmlog answers a send after its sync, and three nodes after that of two. " +
+	"The others answer before any sync."
 
 // canvas collects the elements of the chart.
 type canvas struct {
@@ -41,6 +44,8 @@ func (all results) chart() string {
 	}
 	y += 8
 	c.ticks(y)
+	y += lineHeight
+	c.Text(svg.Margin, y, "note", syncNote)
 	if slices.ContainsFunc(all, series.isProvisional) {
 		y += lineHeight
 		c.Text(svg.Margin, y, "note", provisionalNote)
@@ -103,11 +108,11 @@ func (c *canvas) block(top float64, all results, r row) (bottom float64) {
 // line draws the figures of one system around a height.
 func (c *canvas) line(y float64, all results, s series) {
 	colour, weight := "peer", ""
-	if s.System == warmlog {
+	if s.System == warmlog || s.System == warmlog3 {
 		colour, weight = "own", " strong"
 	}
 	baseline := y + svg.Baseline
-	c.Text(svg.Margin, baseline, "name"+weight, string(s.System))
+	c.Text(svg.Margin, baseline, "name"+weight, s.System.title())
 
 	end := c.rateX(s.backlog())
 	c.Bar(rateLeft, y, end-rateLeft, colour)

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"syscall"
 
 	"github.com/warmlog/warmlog/bench/peers/internal/cloudvolume"
@@ -116,29 +117,50 @@ func serveJob() error {
 	return json.NewEncoder(os.Stdout).Encode(phases)
 }
 
-// perform starts the broker on a new volume and with little memory, measures it, and removes all of that.
+// perform starts each broker on a new volume and with little memory, measures them, and removes all of that.
 func (j job) perform(ctx context.Context) (phases []phase, err error) {
+	var removals []func() error
+	defer func() {
+		for _, remove := range slices.Backward(removals) {
+			err = errors.Join(err, remove())
+		}
+	}()
 	d := j.System.driver()
-	home, err := os.MkdirTemp(j.Dir, "run-")
-	if err != nil {
-		return nil, err
+	t := trial{plan: fullPlan, driver: d, sites: fixedSites(d.nodes), writeback: j.Writeback && !d.syncs}
+	for i := range t.sites {
+		home, err := os.MkdirTemp(j.Dir, "run-")
+		if err != nil {
+			return nil, err
+		}
+		removals = append(removals, func() error { return os.RemoveAll(home) })
+		v, err := cloudvolume.Mount(j.Programs.Volume)
+		if err != nil {
+			return nil, err
+		}
+		removals = append(removals, v.Remove)
+		group, err := memgroup.New(d.memory)
+		if err != nil {
+			return nil, err
+		}
+		removals = append(removals, group.Remove)
+		s := &t.sites[i]
+		s.programs, s.home, s.data = j.Programs, home, filepath.Join(v.Dir, "data")
+		s.disk, s.env = v, []string{group.Env()}
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(home)) }()
-	v, err := cloudvolume.Mount(j.Programs.Volume)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, v.Remove()) }()
-	group, err := memgroup.New(d.memory)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, group.Remove()) }()
-
-	s := site{j.Programs, home, filepath.Join(v.Dir, "data"), netip.MustParseAddrPort("127.0.0.1:10911")}
-	t := trial{plan: fullPlan, driver: d, site: s, disk: v, env: []string{group.Env()}}
-	t.writeback = j.Writeback && !d.syncs
 	return t.run(ctx, j.Rows)
+}
+
+// fixedSites returns sites that have only their addresses, for a network namespace without other servers.
+func fixedSites(nodes int) []site {
+	sites, voters := make([]site, nodes), make([]string, nodes)
+	for i := range sites {
+		at := func(distance int) netip.AddrPort {
+			return netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), uint16(10911+10*i+distance))
+		}
+		voters[i] = at(2).String()
+		sites[i] = site{address: at(0), index: i, voters: voters, probes: at(3).String()}
+	}
+	return sites
 }
 
 // execInGroup replaces this process. So the memory group accounts for all pages of the broker, from its first one.

@@ -57,7 +57,8 @@ func connectJetStream(address string) (jetstream.JetStream, error) {
 	return jetstream.New(conn, jetstream.WithDefaultTimeout(patience))
 }
 
-func dialJetStream(_ context.Context, address string) (client, error) {
+func dialJetStream(_ context.Context, sites []site) (client, error) {
+	address := sites[0].address.String()
 	streams, err := connectJetStream(address)
 	return jetStreamClient{address, streams}, err
 }

@@ -48,7 +48,8 @@ type kafkaClient struct {
 	producer *kgo.Client
 }
 
-func dialKafka(_ context.Context, address string) (client, error) {
+func dialKafka(_ context.Context, sites []site) (client, error) {
+	address := sites[0].address.String()
 	producer, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.ProducerLinger(0),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	return kafkaClient{address, producer}, err

@@ -15,6 +15,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"syscall"
 
 	"github.com/warmlog/warmlog/internal/testing/fixtures"
@@ -27,6 +28,9 @@ const (
 	pageFile    = "docs/performance.md"
 )
 
+// maxFill limits the bytes of bodies on all volumes of a run, because the volumes are in memory.
+const maxFill = 17e9
+
 // comparison is the work that the flags ask for.
 type comparison struct {
 	checkout  string
@@ -35,6 +39,7 @@ type comparison struct {
 	runs      int
 	save      bool
 	writeback bool
+	oneFill   bool
 }
 
 func main() {
@@ -46,6 +51,7 @@ func main() {
 	flag.IntVar(&c.runs, "runs", keptRuns, "number of runs; each replaces the oldest stored one, and 0 only redraws")
 	flag.BoolVar(&c.save, "save", true, "update "+resultsFile+", the chart and "+pageFile)
 	flag.BoolVar(&c.writeback, "writeback", true, "start the writeback of Kafka's and JetStream's files every second")
+	flag.BoolVar(&c.oneFill, "one-fill", false, "let the runs of a system share one log, which saves most of the time")
 	flag.Parse()
 
 	ctx, stop := interruptible()
@@ -119,9 +125,18 @@ func (c *comparison) measure(ctx context.Context, all *results) (err error) {
 	if err != nil {
 		return err
 	}
-	for range c.runs {
+	fills, passes := c.runs, 1
+	if c.oneFill {
+		fills, passes = 1, c.runs
+	}
+	for range fills {
 		for _, rows := range byFill(c.rows) {
+			rows := slices.Repeat(rows, passes)
 			for _, s := range c.systems {
+				if fullPlan.fillBytes(rows[0].shape)*int64(s.driver().nodes) > maxFill {
+					log.Printf("%s: skipping %s, whose copies need too much memory", s, rows[0].shape)
+					continue
+				}
 				phases, err := runIsolated(ctx, job{s, rows, built, dir, c.writeback})
 				if err != nil {
 					return fmt.Errorf("%s with %s: %w", s, rows[0].shape, err)

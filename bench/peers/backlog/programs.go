@@ -25,7 +25,7 @@ func buildPrograms(ctx context.Context, checkout, dir string, systems []system) 
 	}
 	for _, s := range systems {
 		switch s {
-		case warmlog:
+		case warmlog, warmlog3:
 			p.Warmlog = filepath.Join(dir, "warmlog")
 			err = testproc.BuildFrom(checkout, testproc.Tool, p.Warmlog)
 		case kafka:

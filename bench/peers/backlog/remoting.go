@@ -3,8 +3,10 @@ package main
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/warmlog/warmlog/broker/remoting"
@@ -16,7 +18,7 @@ import (
 func brokerSettings(s site) []string {
 	host := s.address.Addr().String()
 	return []string{
-		"brokerName=broker-a", "storePathRootDir=" + s.data, "flushDiskType=ASYNC_FLUSH",
+		"brokerName=broker-a", "storePathRootDir=" + s.data,
 		"bindAddress=" + host, "brokerIP1=" + host, "brokerIP2=" + host,
 		fmt.Sprint("listenPort=", s.address.Port()), fmt.Sprint("haListenPort=", s.address.Port()+1),
 	}
@@ -27,9 +29,42 @@ func warmlogCommand(_ context.Context, s site) ([]string, error) {
 	return []string{s.programs.Warmlog, "serve", "-c", settings, "--name-service="}, err
 }
 
+// electedCommand starts one of several brokers with voters. The first one begins the log, and so becomes the master.
+func electedCommand(ctx context.Context, s site) ([]string, error) {
+	line, err := warmlogCommand(ctx, s)
+	return append(line, fmt.Sprint("--broker-id=", s.index+1), fmt.Sprint("--init=", s.index == 0),
+		"--lease=raft://"+strings.Join(s.voters, ","), "--voter="+s.voters[s.index], "--http="+s.probes), err
+}
+
+// dialElected waits until all brokers are in sync, because only then does a send wait for a slave by default.
+func dialElected(ctx context.Context, sites []site) (client, error) {
+	for _, s := range sites {
+		if err := await(ctx, func() error { return probe(ctx, "http://"+s.probes+"/readyz") }); err != nil {
+			return nil, err
+		}
+	}
+	return dialRemoting(ctx, sites)
+}
+
+func probe(ctx context.Context, url string) error {
+	question, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return err
+	}
+	answer, err := http.DefaultClient.Do(question)
+	if err != nil {
+		return err
+	}
+	defer answer.Body.Close()
+	if answer.StatusCode != http.StatusOK {
+		return fmt.Errorf("%s has the status %s", url, answer.Status)
+	}
+	return nil
+}
+
 func rocketMQCommand(_ context.Context, s site) ([]string, error) {
 	// RocketMQ would refuse sends that have waited for 200 ms, and all sends while an append takes 1 s.
-	settings, err := s.writeSettings(append(brokerSettings(s),
+	settings, err := s.writeSettings(append(brokerSettings(s), "flushDiskType=ASYNC_FLUSH",
 		"waitTimeMillsInSendQueue=60000", "osPageCacheBusyTimeOutMills=60000")...)
 	line := slices.Clone(javaHeap)
 	for _, name := range []string{"java.lang", "java.nio", "sun.nio.ch", "jdk.internal.ref"} {
@@ -40,15 +75,16 @@ func rocketMQCommand(_ context.Context, s site) ([]string, error) {
 }
 
 // remotingClient speaks RocketMQ's protocol as the Java client does by default: with headers in JSON, a request for
-// each message, and pulls of 32 messages that commit the offset.
+// each message, and pulls of 32 messages that commit the offset. Each pull goes to the broker that the last
+// answer has named.
 type remotingClient struct {
-	address string
-	conn    *remoting.Conn
+	sites []site
+	conn  *remoting.Conn // to the master
 }
 
-func dialRemoting(ctx context.Context, address string) (client, error) {
-	conn, err := remoting.Dial(ctx, address, remoting.Options{})
-	return remotingClient{address, conn}, err
+func dialRemoting(ctx context.Context, sites []site) (client, error) {
+	conn, err := remoting.Dial(ctx, sites[0].address.String(), remoting.Options{})
+	return remotingClient{sites, conn}, err
 }
 
 func (c remotingClient) close() { _ = c.conn.Close() } // never fails
@@ -116,16 +152,20 @@ func pullRequest(group, topic string, queue int, offset int64) *remoting.Command
 }
 
 func (c remotingClient) consume(ctx context.Context, group string, topics []string, use func([]byte)) error {
-	conn, err := remoting.Dial(ctx, c.address, remoting.Options{})
-	if err != nil {
-		return err
+	var conns []*remoting.Conn
+	for _, s := range c.sites {
+		conn, err := remoting.Dial(ctx, s.address.String(), remoting.Options{})
+		if err != nil {
+			return err
+		}
+		defer conn.Close()
+		conns = append(conns, conn)
 	}
-	defer conn.Close()
 	readers, ctx := errgroup.WithContext(ctx)
 	for _, topic := range topics {
 		for queue := range queues {
 			readers.Go(func() error {
-				return fmt.Errorf("queue %d of %s: %w", queue, topic, pullQueue(ctx, conn, group, topic, queue, use))
+				return fmt.Errorf("queue %d of %s: %w", queue, topic, pullQueue(ctx, conns, group, topic, queue, use))
 			})
 		}
 	}
@@ -133,8 +173,11 @@ func (c remotingClient) consume(ctx context.Context, group string, topics []stri
 }
 
 // pullQueue reads a queue until an error occurs. A skipped message is one.
-func pullQueue(ctx context.Context, conn *remoting.Conn, group, topic string, queue int, use func([]byte)) error {
+func pullQueue(
+	ctx context.Context, conns []*remoting.Conn, group, topic string, queue int, use func([]byte),
+) error {
 	var offset int64
+	conn := conns[0]
 	for {
 		answer, err := conn.Call(ctx, pullRequest(group, topic, queue, offset))
 		if err != nil {
@@ -145,6 +188,7 @@ func pullQueue(ctx context.Context, conn *remoting.Conn, group, topic string, qu
 		if answer.Code != remoting.Success && next != strconv.FormatInt(offset, 10) {
 			return refusal(answer)
 		}
+		conn = conns[suggestedBroker(answer, len(conns))]
 		for records := answer.Body; len(records) > 0; offset++ {
 			record, err := message.Decode(records)
 			if err != nil {
@@ -157,4 +201,14 @@ func pullQueue(ctx context.Context, conn *remoting.Conn, group, topic string, qu
 			records = records[len(record.Raw()):]
 		}
 	}
+}
+
+// suggestedBroker returns the index of the broker for the next pull. The id 0 stands for the master. As in the Java
+// client, so does the id of an unknown broker.
+func suggestedBroker(answer *remoting.Command, brokers int) int {
+	text, _ := answer.Fields.Get("suggestWhichBrokerId")
+	if id, err := strconv.Atoi(text); err == nil && 1 <= id && id <= brokers {
+		return id - 1
+	}
+	return 0
 }

@@ -38,11 +38,12 @@ func readText(t *testing.T, dir, name string) string {
 }
 
 func TestTableHasMediansOfTheNewestRunsAndMarksWeakOnes(t *testing.T) {
-	want := `| the group returns to | figure | warmlog | Kafka | JetStream | RocketMQ |
-| --- | --- | ---: | ---: | ---: | ---: |
-| 1 of 10 topics, 4 KiB | backlog, MB/s | 100 | 50† | – | 9.5† |
-|  | p99 of sends, ms | 10 | 100† | – | 3,300† |
-|  | the same without a backlog | 1.0 | – | – | – |
+	want := `| the group returns to | figure | warmlog | warmlog, 3 nodes | Kafka | JetStream | RocketMQ |
+| --- | --- | ---: | ---: | ---: | ---: | ---: |
+| | sends wait for a sync | yes | yes | no | no | no |
+| 1 of 10 topics, 4 KiB | backlog, MB/s | 100 | – | 50† | – | 9.5† |
+|  | p99 of sends, ms | 10 | – | 100† | – | 3,300† |
+|  | the same without a backlog | 1.0 | – | – | – | – |
 
 ` + provisionalNote + "\n"
 	if got := example().table(); got != want {
@@ -94,7 +95,7 @@ func TestNewRunsOfOneSystemKeepTheOthersAndThePage(t *testing.T) {
 	must(t, c.run(t.Context(), io.Discard))
 
 	page := readText(t, c.checkout, pageFile)
-	if page != "above\n"+tableBegin+stored.table()+tableEnd+"below\n" || !strings.Contains(page, "| 77 | 50† |") {
+	if page != "above\n"+tableBegin+stored.table()+tableEnd+"below\n" || !strings.Contains(page, "| 77 | – | 50† |") {
 		t.Errorf("the page is\n%s", page)
 	}
 	if chart := readText(t, c.checkout, chartFile); !strings.Contains(chart, ">77<") {

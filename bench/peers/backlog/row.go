@@ -79,8 +79,8 @@ func (r row) title() string {
 // idle returns the row with the same log, and without a backlog.
 func (r row) idle() row { return row{shape: r.shape} }
 
-// group returns the name of the row's own consumer group.
-func (r row) group() string { return fmt.Sprint("stopped-", r.lagging) }
+// groupOfRow returns the name of the consumer group that reads in the row with an index. Each row has its own.
+func groupOfRow(index int) string { return fmt.Sprint("stopped-", index+1) }
 
 // topicNames returns the names of the first n topics.
 func topicNames(n int) []string {

@@ -12,15 +12,24 @@ type system string
 
 const (
 	warmlog   system = "warmlog"
+	warmlog3  system = "warmlog3" // three nodes that elect their master
 	kafka     system = "Kafka"
 	jetStream system = "JetStream"
 	rocketMQ  system = "RocketMQ"
 
-	defaultSystems = "warmlog,kafka,jetstream,rocketmq"
+	defaultSystems = "warmlog,warmlog3,kafka,jetstream,rocketmq"
 )
 
 // allSystems has the order of the table and the chart.
-var allSystems = []system{warmlog, kafka, jetStream, rocketMQ}
+var allSystems = []system{warmlog, warmlog3, kafka, jetStream, rocketMQ}
+
+// title names the system in the table and the chart.
+func (s system) title() string {
+	if s == warmlog3 {
+		return "warmlog, 3 nodes"
+	}
+	return string(s)
+}
 
 // UnmarshalText implements [encoding.TextUnmarshaler]. It ignores the case of letters.
 func (s *system) UnmarshalText(text []byte) error {
@@ -47,22 +56,36 @@ func parseSystems(list string) (systems []system, err error) {
 
 // driver has all that differs between the systems.
 type driver struct {
-	// memory is the limit of the broker in bytes. It leaves about 450 MiB of page cache beside the broker's heap.
+	// nodes is the number of brokers. Each has its own volume and memory limit, and the first is the master.
+	nodes int
+	// durable is set if the answer to a send waits for a sync.
+	durable bool
+	// memory is the limit of a broker in bytes. It leaves about 450 MiB of page cache beside the broker's heap.
 	memory int64
 	// syncs is set if the broker writes its log to the disk within a second, without the kernel's writeback.
 	syncs bool
 	// command writes the settings of a broker, and returns the command line that starts it.
 	command func(context.Context, site) ([]string, error)
-	dial    func(ctx context.Context, address string) (client, error)
+	// dial is called when all brokers listen.
+	dial func(context.Context, []site) (client, error)
 }
 
 func (s system) driver() driver {
-	return map[system]driver{
-		warmlog:   {memory: 512 << 20, syncs: true, command: warmlogCommand, dial: dialRemoting},
-		kafka:     {memory: 1700 << 20, command: kafkaCommand, dial: dialKafka},
-		jetStream: {memory: 1500 << 20, command: jetStreamCommand, dial: dialJetStream},
-		rocketMQ:  {memory: 1700 << 20, syncs: true, command: rocketMQCommand, dial: dialRemoting},
-	}[s]
+	switch s {
+	case kafka:
+		return driver{nodes: 1, memory: 1700 << 20, command: kafkaCommand, dial: dialKafka}
+	case jetStream:
+		return driver{nodes: 1, memory: 1500 << 20, command: jetStreamCommand, dial: dialJetStream}
+	case rocketMQ:
+		return driver{nodes: 1, memory: 1700 << 20, syncs: true, command: rocketMQCommand, dial: dialRemoting}
+	default:
+		d := driver{nodes: 1, memory: 512 << 20, syncs: true, command: warmlogCommand, dial: dialRemoting}
+		d.durable = true
+		if s == warmlog3 {
+			d.nodes, d.command, d.dial = 3, electedCommand, dialElected
+		}
+		return d
+	}
 }
 
 // client is the part of a broker's protocol that the comparison needs. Its methods may be called concurrently.

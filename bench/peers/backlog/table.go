@@ -45,9 +45,18 @@ func (all results) table() string {
 	var b strings.Builder
 	b.WriteString("| the group returns to | figure |")
 	for _, s := range allSystems {
-		fmt.Fprintf(&b, " %s |", s)
+		fmt.Fprintf(&b, " %s |", s.title())
 	}
 	b.WriteString("\n| --- | --- |" + strings.Repeat(" ---: |", len(allSystems)) + "\n")
+	b.WriteString("| | sends wait for a sync |")
+	for _, s := range allSystems {
+		answer := "no"
+		if s.driver().durable {
+			answer = "yes"
+		}
+		fmt.Fprintf(&b, " %s |", answer)
+	}
+	b.WriteString("\n")
 
 	line := func(title, figure string, r row, cell func(series) string) {
 		fmt.Fprintf(&b, "| %s | %s |", title, figure)

@@ -22,6 +22,8 @@ type plan struct {
 	length   time.Duration // of a row at most
 }
 
+func (p plan) fillBytes(s shape) int64 { return p.backlog*int64(s.topics) + p.margin }
+
 var fullPlan = plan{
 	backlog:  400e6, // takes the volume more than 3 s
 	margin:   800e6,
@@ -48,28 +50,22 @@ type disk interface {
 	Sync() error
 }
 
-// trial is one run of a broker, from its start with an empty directory to its last row.
+// trial is one run of a system, from its start with empty directories to its last row.
 type trial struct {
 	plan      plan
 	driver    driver
-	site      site
-	disk      disk
-	env       []string // of the broker
-	writeback bool     // see [writeBack]
+	sites     []site // one for each broker
+	writeback bool   // see [writeBack]
 
 	client    client
 	producers *producers
 	followed  atomic.Int64 // messages that the group at the end of the log has received
 }
 
-// run returns a phase for each of the rows, which must have the same shape. The broker has ended when run returns.
+// run returns a phase for each of the rows, which must have the same shape. The brokers have ended when run returns.
 func (t *trial) run(ctx context.Context, rows []row) ([]phase, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, maxTrial, fmt.Errorf("the run has taken %v", maxTrial))
 	defer cancel()
-	line, err := t.driver.command(ctx, t.site)
-	if err != nil {
-		return nil, err
-	}
 
 	// The tasks in the background never succeed. The first one that fails ends the run, with its error as the cause.
 	ctx, fail := context.WithCancelCause(ctx)
@@ -78,9 +74,15 @@ func (t *trial) run(ctx context.Context, rows []row) ([]phase, error) {
 	defer fail(nil)
 	start := func(task func() error) { tasks.Go(func() { fail(task()) }) }
 
-	start(func() error { return runBroker(ctx, t.site, line, t.env) })
-	if t.writeback {
-		start(func() error { return writeBack(ctx, t.site.data) })
+	for _, s := range t.sites {
+		line, err := t.driver.command(ctx, s)
+		if err != nil {
+			return nil, err
+		}
+		start(func() error { return runBroker(ctx, s, line) })
+		if t.writeback {
+			start(func() error { return writeBack(ctx, s.data) })
+		}
 	}
 	if err := t.connect(ctx); err != nil {
 		return nil, explain(ctx, err)
@@ -122,17 +124,35 @@ func await(ctx context.Context, check func() error) error {
 	}
 }
 
+// eachSite joins the errors of all visits.
+func (t *trial) eachSite(visit func(site) error) (err error) {
+	for _, s := range t.sites {
+		err = errors.Join(err, visit(s))
+	}
+	return err
+}
+
+// transferred returns the bytes that all disks have read and written so far.
+func (t *trial) transferred() (read, written int64, err error) {
+	err = t.eachSite(func(s site) error {
+		r, w, err := s.disk.Transferred()
+		read, written = read+r, written+w
+		return err
+	})
+	return read, written, err
+}
+
 func (t *trial) connect(ctx context.Context) error {
-	address := t.site.address.String()
-	err := await(ctx, func() error {
-		conn, err := net.Dial("tcp", address)
+	listens := func(s site) error {
+		conn, err := net.Dial("tcp", s.address.String())
 		if err != nil {
 			return err
 		}
 		return conn.Close()
-	})
+	}
+	err := await(ctx, func() error { return t.eachSite(listens) })
 	if err == nil {
-		t.client, err = t.driver.dial(ctx, address)
+		t.client, err = t.driver.dial(ctx, t.sites)
 	}
 	return err
 }
@@ -153,8 +173,8 @@ func (t *trial) prepare(ctx context.Context, rows []row) error {
 			}
 		}
 	}
-	for _, r := range rows {
-		if err := t.client.stopGroup(ctx, r.group(), topicNames(r.lagging)); err != nil {
+	for i, r := range rows {
+		if err := t.client.stopGroup(ctx, groupOfRow(i), topicNames(r.lagging)); err != nil {
 			return fmt.Errorf("stop the group of row %s: %w", r, err)
 		}
 	}
@@ -172,11 +192,11 @@ func (t *trial) measure(ctx context.Context, rows []row) (phases []phase, err er
 			lead += t.plan.settle // a JVM compiles again when the load changes
 		} else if rows[i-1].lagging > 0 {
 			// This group would otherwise find the backlog of the previous one in the page cache.
-			if err := evictFiles(t.site.data); err != nil {
+			if err := t.eachSite(func(s site) error { return evictFiles(s.data) }); err != nil {
 				return nil, err
 			}
 		}
-		p, err := t.measureRow(ctx, r, lead)
+		p, err := t.measureRow(ctx, r, groupOfRow(i), lead)
 		if err != nil {
 			return nil, fmt.Errorf("row %s: %w", r, err)
 		}
@@ -188,9 +208,9 @@ func (t *trial) measure(ctx context.Context, rows []row) (phases []phase, err er
 
 // fill sends the backlog, and waits until the disk has it. So no row pays for the writes of the fill.
 func (t *trial) fill(ctx context.Context, s shape) error {
-	bytes := t.plan.backlog*int64(s.topics) + t.plan.margin
+	bytes := t.plan.fillBytes(s)
 	more := func(n int, _ time.Time) bool { return int64(n)*int64(s.body) < bytes }
-	_, writtenBefore, err := t.disk.Transferred()
+	_, writtenBefore, err := t.transferred()
 	if err != nil {
 		return err
 	}
@@ -198,11 +218,11 @@ func (t *trial) fill(ctx context.Context, s shape) error {
 	if err := t.producers.pace(ctx, t.plan.fillRate/s.body, fillInFlight, more, func(time.Time) {}); err != nil {
 		return err
 	}
-	if err := errors.Join(t.awaitFollower(ctx), t.disk.Sync()); err != nil {
+	if err := errors.Join(t.awaitFollower(ctx), t.eachSite(func(s site) error { return s.disk.Sync() })); err != nil {
 		return err
 	}
-	_, written, err := t.disk.Transferred()
-	log.Printf("filled %s with %d MB in %.0f s; the disk has written %d MB",
+	_, written, err := t.transferred()
+	log.Printf("filled %s with %d MB in %.0f s; the disks have written %d MB",
 		s, bytes/1e6, time.Since(began).Seconds(), (written-writtenBefore)/1e6)
 	return err
 }
@@ -217,9 +237,9 @@ func (t *trial) awaitFollower(ctx context.Context) error {
 	})
 }
 
-func (t *trial) measureRow(ctx context.Context, r row, lead time.Duration) (p phase, err error) {
+func (t *trial) measureRow(ctx context.Context, r row, group string, lead time.Duration) (p phase, err error) {
 	times, err := t.producers.during(ctx, t.plan.rate, lead, func(ctx context.Context) (err error) {
-		p, err = t.readBacklog(ctx, r)
+		p, err = t.readBacklog(ctx, r, group)
 		return err
 	})
 	if err != nil {
@@ -233,8 +253,8 @@ func (t *trial) measureRow(ctx context.Context, r row, lead time.Duration) (p ph
 
 // readBacklog lets the group of a row read until it has its backlog, or the time of the row is over. It returns a phase
 // without the times of sends.
-func (t *trial) readBacklog(ctx context.Context, r row) (phase, error) {
-	readBefore, _, err := t.disk.Transferred()
+func (t *trial) readBacklog(ctx context.Context, r row, group string) (phase, error) {
+	readBefore, _, err := t.transferred()
 	if err != nil {
 		return phase{}, err
 	}
@@ -246,7 +266,7 @@ func (t *trial) readBacklog(ctx context.Context, r row) (phase, error) {
 	if r.lagging > 0 {
 		consumer.Go(func() {
 			defer stop()
-			err := t.client.consume(reading, r.group(), topicNames(r.lagging), func(body []byte) {
+			err := t.client.consume(reading, group, topicNames(r.lagging), func(body []byte) {
 				if received.Add(int64(len(body))) >= t.plan.backlog*int64(r.lagging) {
 					stop()
 				}
@@ -260,7 +280,7 @@ func (t *trial) readBacklog(ctx context.Context, r row) (phase, error) {
 
 	// Take the figures first, because a client may need time to close its connection.
 	elapsed, bytes := time.Since(began), received.Load()
-	read, _, err := t.disk.Transferred()
+	read, _, err := t.transferred()
 	stop()
 	consumer.Wait()
 	p := phase{Length: toSeconds(elapsed), Backlog: toRate(bytes, elapsed), DiskReads: toRate(read-readBefore, elapsed)}

@@ -38,12 +38,20 @@ func (plainDisk) Sync() error                                   { return nil }
 
 // tinyTrial needs no root: its broker has neither a volume nor a memory limit.
 func tinyTrial(t *testing.T, d driver, p programs) *trial {
-	home := t.TempDir()
+	sites, voters := make([]site, d.nodes), make([]string, d.nodes)
+	for i := range sites {
+		home := t.TempDir()
+		voters[i] = testport.Address(t)
+		sites[i] = site{
+			programs: p, home: home, data: filepath.Join(home, "data"), disk: plainDisk{},
+			address: netip.MustParseAddrPort(testport.RocketMQAddress(t)),
+			index:   i, voters: voters, probes: testport.Address(t),
+		}
+	}
 	return &trial{
 		plan:   plan{backlog: 256 << 10, margin: 1 << 20, fillRate: 50e6, rate: 1000, length: time.Minute},
 		driver: d,
-		site:   site{p, home, filepath.Join(home, "data"), netip.MustParseAddrPort(testport.RocketMQAddress(t))},
-		disk:   plainDisk{},
+		sites:  sites,
 	}
 }
 
@@ -75,17 +83,17 @@ func (c *observedClient) consume(ctx context.Context, group string, topics []str
 
 func TestTinyRunDeliversEachBacklogToItsOwnGroup(t *testing.T) {
 	long.Slow(t)
-	for _, s := range []system{warmlog, jetStream} {
+	for _, s := range []system{warmlog, warmlog3, jetStream} {
 		t.Run(string(s), func(t *testing.T) {
 			t.Parallel()
 			var built programs
-			if s == warmlog {
+			if s != jetStream {
 				built.Warmlog = testproc.Build(t, testproc.Tool)
 			}
 			var observed observedClient
 			d := s.driver()
-			d.dial = func(ctx context.Context, address string) (c client, err error) {
-				observed.client, err = s.driver().dial(ctx, address)
+			d.dial = func(ctx context.Context, sites []site) (c client, err error) {
+				observed.client, err = s.driver().dial(ctx, sites)
 				return &observed, err
 			}
 			run, log := tinyTrial(t, d, built), shape{topics: 2, body: 1024}
@@ -118,6 +126,14 @@ func TestExitOfTheBrokerEndsTheRunWithItsOutput(t *testing.T) {
 	_, err := tinyTrial(t, d, programs{}).run(t.Context(), []row{oneOfTen})
 	if err == nil || !strings.Contains(err.Error(), "exit status 3\nout of memory") {
 		t.Errorf("got %v, want the exit status and the output", err)
+	}
+}
+
+func TestPullGoesToTheSuggestedBroker(t *testing.T) {
+	for id, want := range map[string]int{"0": 0, "1": 0, "2": 1, "3": 2, "4": 0, "": 0} {
+		if got := suggestedBroker(request(0, "suggestWhichBrokerId", id), 3); got != want {
+			t.Errorf("the id %q leads to broker %d, want %d", id, got, want)
+		}
 	}
 }
 
