@@ -38,7 +38,7 @@ func main() {
 	b := bench{memory: warm}
 	flag.IntVar(&b.logMiB, "log", 64, "size of each log in `MiB`")
 	flag.IntVar(&b.rounds, "rounds", 5, "number of rounds")
-	flag.DurationVar(&b.appendTime, "append-time", 150*time.Millisecond, "time limit for the appends of a subject in a round")
+	flag.DurationVar(&b.appendTime, "append-time", 150*time.Millisecond, "limit for a subject's appends in a round")
 	flag.StringVar(&b.dir, "dir", os.TempDir(), "`directory` for the stores, on a disk")
 	flag.StringVar(&b.plots, "plots", ".", "`directory` for the plots; empty: the table only")
 	flag.StringVar(&b.format, "format", "svg", "format of the plots: svg or png")

@@ -20,8 +20,7 @@ const (
 	timeLeft, timeWidth = 470, 270
 )
 
-const syncNote = "warmlog answers a send after its sync, and three nodes after that of two. " +
-	"The others answer before any sync."
+const syncNote = "Only warmlog waits for a sync before it answers a send. Of three nodes, two must have synced."
 
 // canvas collects the elements of the chart.
 type canvas struct {

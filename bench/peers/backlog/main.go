@@ -28,9 +28,6 @@ const (
 	pageFile    = "docs/performance.md"
 )
 
-// maxFill limits the bytes of bodies on all volumes of a run, because the volumes are in memory.
-const maxFill = 17e9
-
 // comparison is the work that the flags ask for.
 type comparison struct {
 	checkout  string
@@ -125,6 +122,10 @@ func (c *comparison) measure(ctx context.Context, all *results) (err error) {
 	if err != nil {
 		return err
 	}
+	free, err := availableMemory()
+	if err != nil {
+		return err
+	}
 	fills, passes := c.runs, 1
 	if c.oneFill {
 		fills, passes = 1, c.runs
@@ -133,8 +134,9 @@ func (c *comparison) measure(ctx context.Context, all *results) (err error) {
 		for _, rows := range byFill(c.rows) {
 			rows := slices.Repeat(rows, passes)
 			for _, s := range c.systems {
-				if fullPlan.fillBytes(rows[0].shape)*int64(s.driver().nodes) > maxFill {
-					log.Printf("%s: skipping %s, whose copies need too much memory", s, rows[0].shape)
+				if need := s.driver().memoryNeed(rows[0].shape); need > free {
+					log.Printf("%s: skipping %s, which need %d MB of memory, but only %d MB are free",
+						s, rows[0].shape, need/1e6, free/1e6)
 					continue
 				}
 				phases, err := runIsolated(ctx, job{s, rows, built, dir, c.writeback})
