@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/repair"
+	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
 // logRange is a part of the log that must be equal in both logs.
@@ -20,6 +21,20 @@ type logRange struct {
 
 // comparedBytes is the size of the range that is compared when a slave connects.
 const comparedBytes = 8 << 20
+
+// comparedInFailOver replaces it for a node that has stayed in an elected group since its log was last compared. Each
+// node hashes the range twice while all appends wait, which takes 25 ms in all for comparedBytes.
+const comparedInFailOver = 256 << 10
+
+// comparedFor returns how many bytes below a physical offset are compared with the log of another node.
+func (n *Node) comparedFor(h *hello, end int64) int64 {
+	isCurrent := n.o.Lease != nil && h.Report != nil && h.Report.Evidence == core.Current
+	// The end of a segment may have only the zeros of a blank.
+	if isCurrent && end%n.store.SegmentSize() >= comparedInFailOver {
+		return comparedInFailOver
+	}
+	return comparedBytes
+}
 
 // mac returns a MAC of the range in a log. A slave proves with it that it has the log before the offset where it continues.
 // The key is then the nonce of its master, so that a recorded proof is worthless.

@@ -44,7 +44,7 @@ func (n *Node) place(h *hello) (welcome, error) {
 		}
 		w.From, last = w.Shared, w.Shared
 	}
-	w.Same = logRange{From: max(ends.Min, h.Min, last-comparedBytes), To: last}
+	w.Same = logRange{From: max(ends.Min, h.Min, last-n.comparedFor(h, last)), To: last}
 	w.Same.MAC, err = w.Same.mac(n.log, nil)
 	if errors.Is(err, errGone) {
 		return n.place(h) // retention was faster
