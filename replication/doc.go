@@ -6,8 +6,8 @@
 //   - Static: the options decide which node is the master, and no other node becomes the master by itself. A starting
 //     master first copies the messages that it lacks from Options.Replicas. [Node.Promote] makes a slave the master.
 //   - Lease: with Options.Lease, the nodes elect a leader. Package raftlease needs no server for that, and package
-//     etcdlease uses etcd. The lease also stores the in-sync set: the nodes that have all acknowledged messages. Only
-//     one of them can become the leader. A leader stops accepting messages before the next one begins.
+//     etcdlease uses etcd. The lease also stores the in-sync set: the nodes that keep up. Only one of them can become
+//     the leader. A former leader may not know of that yet, but it can confirm no further message.
 //
 // Each change of the master begins an epoch of the log: see [Node.Epoch].
 //
@@ -16,10 +16,11 @@
 // An append returns when the message is in the log of the master and
 //
 //   - in static mode, of as many slaves as Options.Acks says; by default one if the master has Options.Replicas,
-//   - in lease mode, of the whole in-sync set, which must have at least Options.Acks slaves; by default one in a group
-//     of three or four, and two in a larger one.
+//   - in lease mode, of more than half of the in-sync set, and of at least Options.Acks slaves; by default one in a
+//     group of three or four, and two in a larger one. While a member can still run release 0.7, it is the whole set.
 //
-// A slave with the durability Flushed has a message only once it has synced it, so a power cut of all nodes loses none.
+// If the master or a slave has the durability Flushed, that slave has a message only once it has synced it. So a power
+// cut of all nodes loses none.
 //
 // A message that has waited for a slave is confirmed, and consumers do not see it before. A node leads only if it has
 // shown that it has all confirmed messages, and no node removes one, unless an operator forces it.
@@ -56,7 +57,7 @@
 //
 // How many answers are enough depends on the mode:
 //
-//   - With a lease, one member of the in-sync set must vouch, or all members must answer.
+//   - With a lease, at least half of the in-sync set or its last leader must vouch, or all members must answer.
 //   - If that set is inherited (see [Cluster]), all nodes must also answer that any answering node remembers.
 //   - In static mode with Options.Acks N, at most N nodes may be silent or unable to vouch. The last master needs no
 //     answer when it restarts, if it vouches itself.
@@ -67,8 +68,8 @@
 // rule is in internal/core/proof.go.
 //
 // An election can thus succeed although no log is certain to have all acknowledged messages. The new master then logs
-// an error, and sets [Status].Loss. That happens if no member of the in-sync set can vouch. With an inherited set, it
-// happens if more than Options.Acks of the known nodes cannot vouch, or one of them has a new disk. Unlike force, such
+// an error, and sets [Status].Loss. That happens if too few members of the in-sync set can vouch. With an inherited set,
+// it happens if more than Options.Acks of the known nodes cannot vouch, or one has a new disk. Unlike force, such
 // an election lets no node give up a confirmed message. Copied stores report no loss if one of them had the last term
 // of the lease, and was closed before it was copied.
 //
@@ -171,6 +172,8 @@
 // Package core decides who leads and what a follower may remove, and driver.go executes its actions. The rest is I/O:
 //
 //	stream.go, flight.go, waiters.go   which records share a frame to a slave, and the appends that wait for it
+//	committer.go                       the sync of a Flushed master, for all appends that wait
+//	question.go                        how a master finds out that it was not replaced
 //	authentication.go, secret.go       the proof of the secret, with internal/node/secret
 //	evidence.go                        what the machine shows about the log: its files, its mount, failed syncs
 //	acks.go, removal.go                changes of the number of slaves; the removal of a node

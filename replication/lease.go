@@ -7,7 +7,7 @@ import (
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
-// Lease elects the leader of a cluster, and stores the in-sync set: the nodes that have all acknowledged messages.
+// Lease elects the leader of a cluster, and stores the in-sync set, of which a majority confirms each message.
 // The packages raftlease and etcdlease implement it. All methods may be called concurrently, and return when ctx ends.
 // After an error that is not one of this package the request may still take effect. The caller waits before it tries
 // again.
@@ -84,8 +84,9 @@ type Candidate struct {
 // Term is the time during which a node is the leader.
 type Term struct {
 	Epoch int64
-	// Until is the earliest end of the term. It has a monotonic clock reading, and is computed from the time before
-	// the request that began or extended the term.
+	// Until is the earliest time at which the term expires. It has a monotonic clock reading, and is computed from the
+	// time before the request that began or extended the term. A Lease may end the term earlier if its holder seems to
+	// be dead. That costs an election, but no acknowledged message.
 	Until time.Time
 	// Key is for the implementation.
 	Key int64

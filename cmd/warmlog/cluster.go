@@ -27,8 +27,8 @@ func (a *app) cluster() *cobra.Command {
 		Use:   "cluster --lease raft://HOST:PORT,...",
 		Short: "Show the leader and the in-sync set of a cluster",
 		Long: `cluster shows the state of a cluster whose leader is elected by voters or with etcd: the
-leader, its epoch, and the in-sync set. Only nodes of this set can become the leader, because
-they have all acknowledged messages. Voters demand the secret and the TLS of the brokers.
+leader, its epoch, and the in-sync set. A majority of this set has each acknowledged message,
+and only its nodes can become the leader. Voters demand the secret and the TLS of the brokers.
 
 With --in-sync N the set keeps at least N+1 nodes, so it can list nodes that are down.
 warmlog status at the leader shows those that keep up now.
@@ -49,8 +49,8 @@ several groups can share one etcd. The rest of docs/replication.md applies uncha
 While etcd elects its own leader, which takes 1 to 2 s, the master cannot renew its lease, but etcd
 extends it afterwards. Before etcd 3.4.31 and 3.5.13, a member that stalls for longer than
 --lease-ttl (default 2s) can revoke the lease, which causes a needless fail-over. While etcd has
-no majority, no broker can be elected, but the master continues as long as its whole in-sync set
-follows it.
+no majority, no broker can be elected, but the master continues as long as a majority of its
+in-sync set follows it.
 
 Restoring etcd
 

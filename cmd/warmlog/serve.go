@@ -48,10 +48,10 @@ warmlog status shows the state of the group, and warmlog promote makes a slave t
 With --lease the brokers, which have ids above 0, elect their master. --lease lists three or
 five voters, and each broker runs one of them with --voter. Two brokers need warmlog arbiter
 as the third. --lease can name an etcd instead.
-A message is acknowledged once all brokers of the in-sync set have it: see warmlog cluster.
+A message is acknowledged once a majority of the in-sync set has it: see warmlog cluster.
 By default, three brokers keep two copies while one of them is down, and five keep three.
-If that set is lost, run warmlog promote --force at one broker: an unclean election.
-Sends pause for --lease-ttl if the master fails, and for at most --dead-after if a slave fails.
+If most of that set is lost, run warmlog promote --force at one broker: an unclean election.
+Sends pause for --lease-ttl if the master hangs, and for --dead-after if the only slave fails.
 
 After a signal, an elected master hands over. If its successor is still catching up, it first
 waits for half of --grace, or all but 10 s if that is more. With --drain it then forwards sends

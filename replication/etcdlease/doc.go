@@ -19,8 +19,8 @@
 //
 // Time alone cannot rule out two leaders. The clock of a virtual machine may stand still while a snapshot is taken, and
 // a slow member of etcd may revoke a lease that was renewed (https://github.com/etcd-io/etcd/issues/15247). So a message
-// is acknowledged only when the whole in-sync set has it, and only a member of that set can lead. As soon as it does, it
-// refuses records of earlier epochs.
+// is acknowledged only when a majority of the in-sync set has it, and a new leader first makes half of that set refuse
+// the records of earlier epochs.
 //
 // # Fail-over
 //

@@ -75,8 +75,7 @@ var (
 	// Remedy: Move the named files out of the store, which ends the fault. Keep the last backup of this node.
 	HistoryQuarantined = Kind{"history-quarantined", "this node has started over; its older log is in quarantine", 0}
 
-	// LeaseFailing: the voters or etcd refuse the requests of this node, or have not answered for the duration of the
-	// lease (--lease-ttl).
+	// LeaseFailing: the voters or etcd refuse the requests of this node, or have not answered for several seconds.
 	// Remedy: Check the voters with "warmlog voters", or check etcd. Also check the secret or the credentials.
 	LeaseFailing = Kind{"lease-failing", "requests to the lease fail", refusalPatience}
 
