@@ -11,6 +11,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/internal/metadata"
 	"github.com/warmlog/warmlog/broker/internal/traffic"
+	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/node/workqueue"
@@ -173,15 +174,20 @@ func TestWaitingRequestIsCountedUntilAMessageArrives(t *testing.T) {
 	}
 }
 
-func TestPopHasNoMessagesIfTheMasterStopsBeforeItsSlaveHasTheLeases(t *testing.T) {
+func TestOrderedPopHasNoMessagesIfTheMasterStopsBeforeItsSlaveHasTheLeases(t *testing.T) {
 	f := start(t, 1)
 	f.expectPop(StartFirst, 0)
+	must(t, f.Ack(t.Context(), target, group.Lease{Topic: target.Topic, Token: 1}))
 	f.send()
 	r := parts.Of(f.o.Store)
 	must(t, r.SetVisibleLimit(r.Ends().Written))
 	stopped := errors.New("the master has stopped")
 	r.SetReplicas(func() error { return nil }, func(context.Context, int64) (int, error) { return 0, stopped }, nil)
-	result, err := f.reader(0).Pop(t.Context(), StartFirst, time.Minute, nil)
+	ordered, err := f.NewReader(Request{
+		Target: target, Max: 2, Token: 2, Ordered: true, AddMemory: func(int) error { return nil },
+	})
+	must(t, err)
+	result, err := ordered.Pop(t.Context(), StartFirst, time.Minute, nil)
 	if !errors.Is(err, stopped) || result.Messages > 0 {
 		t.Errorf("%d messages: %v", result.Messages, err)
 	}
