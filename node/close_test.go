@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"log/slog"
 	"sync"
@@ -16,6 +17,7 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
+	"github.com/warmlog/warmlog/schedule"
 )
 
 func TestCloseWaitsForABusyNode(t *testing.T) {
@@ -111,14 +113,22 @@ func TestCloseWaitsForTheLogAtASilentSlaveAtMostFiveSeconds(t *testing.T) {
 	})
 }
 
-func TestWorkersReportAWaitThatTheEndOfTheRoleCutsShort(t *testing.T) {
+// orderedWorkers opens an ordered work queue, whose pulls wait for their receipts.
+func orderedWorkers(t *testing.T, s *schedule.Scheduler, name string) *workqueue.Group {
+	workers, err := workqueue.Open(s, name, workqueue.Options{Topics: []string{topic}, Ordered: true})
+	storetest.Must(t, err)
+	return workers
+}
+
+func TestOrderedWorkersReportAWaitThatTheEndOfTheRoleCutsShort(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		master, slave := openPair(t, synchronous)
 		master.fill("job", 64)
-		_, workers := master.openWorkers()
+		scheduler, _ := master.openWorkers()
 		master.reaches(slave, memnet.Fault{Delay: distance})
 		var results []<-chan error
-		for range 64 {
+		for i := range 64 {
+			workers := orderedWorkers(t, scheduler, fmt.Sprint("ordered", i))
 			results = append(results, bubble.Waiting(t, func() error {
 				var b workqueue.Batch
 				defer b.Release()
@@ -137,11 +147,12 @@ func TestWorkersReportAWaitThatTheEndOfTheRoleCutsShort(t *testing.T) {
 	})
 }
 
-func TestPullWaitsForItsReceiptsAfterItsContextHasEnded(t *testing.T) {
+func TestOrderedPullWaitsForItsReceiptsAfterItsContextHasEnded(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		master, slave := openPair(t, synchronous)
 		master.fill("job", 1)
-		_, workers := master.openWorkers()
+		scheduler, _ := master.openWorkers()
+		workers := orderedWorkers(t, scheduler, "ordered")
 		master.reaches(slave, memnet.Fault{Delay: distance})
 		ctx, cancel := context.WithTimeout(t.Context(), distance/2)
 		defer cancel()
