@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"sync/atomic"
 	"time"
 
@@ -31,6 +32,7 @@ type copier struct {
 	syncsLater bool
 	accepted   atomic.Int64  // end of the log that may be acknowledged; see caughtUp
 	appended   chan struct{} // wakes flush
+	isCut      atomic.Bool   // the last block was nearly full, so the rest of its group probably follows
 
 	isWelcomed bool
 	numbering  *awaitedNumbering // nil unless the start of the copy waits for it
@@ -246,6 +248,7 @@ func (c *copier) store(ctx context.Context, off int64, b []byte) error {
 		return err
 	}
 	c.link.peer.bytes.Add(int64(len(b)))
+	c.isCut.Store(len(b) > blockSize*7/8)
 	return c.acknowledge(ctx)
 }
 
@@ -261,11 +264,11 @@ func (c *copier) acknowledge(ctx context.Context) error {
 		return err
 	}
 	c.accepted.Store(written)
-	select {
-	case c.appended <- struct{}{}:
-	default:
-	}
+	signal(c.appended)
 	if c.syncsLater {
+		// Appends wait for the sync, and for nothing that this goroutine does next. Starting it on this processor
+		// instead of waking another one saves them a tenth of their time.
+		runtime.Gosched()
 		return nil
 	}
 	return c.link.sendOrBeat(c.held().frame())
@@ -313,11 +316,32 @@ func (c *copier) flush(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+		c.awaitGroup()
 		if err := c.n.log.Flush(ctx, c.n.log.Ends().Written); err != nil {
 			c.fail(err)
 			return
 		}
 		if c.link.send(c.held().frame()) != nil {
+			return
+		}
+	}
+}
+
+// maxGroupWait limits the wait for the rest of a group.
+const maxGroupWait = 2 * time.Millisecond
+
+// awaitGroup waits for the rest of a group of several blocks. With a sync for its first block and one for the others,
+// 512 writers would lose a sixth of their rate on a cloud volume.
+func (c *copier) awaitGroup() {
+	if !c.isCut.Load() {
+		return
+	}
+	limit := time.NewTimer(maxGroupWait)
+	defer limit.Stop()
+	for c.isCut.Load() {
+		select {
+		case <-c.appended:
+		case <-limit.C:
 			return
 		}
 	}

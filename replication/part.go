@@ -72,3 +72,10 @@ func (p part) ServesRocketMQ() bool { return p.n.o.servesRocketMQ() }
 func (p part) BeginStop(ctx context.Context) time.Duration { return p.n.beginStop(ctx) }
 
 func (p part) BeginClose() time.Duration { return p.n.beginClose() }
+
+// MayBeDeposed is false without elections. It is also false while a full slave keeps connecting to this master: that
+// slave follows no other one, and confirms nothing until workers have freed its disk.
+func (p part) MayBeDeposed() bool {
+	isFull := func(s *peer) bool { return s.isFull && clock()-s.since < int64(2*fullRetry) }
+	return p.n.o.Lease != nil && !slices.ContainsFunc(*p.n.master.joined.Load(), isFull)
+}

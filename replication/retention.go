@@ -67,13 +67,6 @@ func (m *master) slowestFollower(inSync []string) int64 {
 	return lowest
 }
 
-// MayBeDeposed is false without elections. It is also false while a full slave keeps connecting to this master: that
-// slave follows no other one, and confirms nothing until workers have freed its disk.
-func (p part) MayBeDeposed() bool {
-	isFull := func(s *peer) bool { return s.isFull && clock()-s.since < int64(2*fullRetry) }
-	return p.n.o.Lease != nil && !slices.ContainsFunc(*p.n.master.joined.Load(), isFull)
-}
-
 // slowestConnectedSlave returns the lowest end of a connected slave's log, or math.MaxInt64.
 func (n *Node) slowestConnectedSlave() int64 {
 	end := int64(math.MaxInt64)
