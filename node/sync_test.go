@@ -97,7 +97,8 @@ func TestConcurrentSyncsShareTheirWaitAndNeedNoDisk(t *testing.T) {
 			t.Errorf("the calls have taken %v: %+v", took, e)
 		}
 		began = time.Now()
-		if err := master.Sync(t.Context()); err != nil || time.Since(began) > 0 || master.logEnd() != e.Written {
+		err := master.Sync(t.Context()) // it only asks the slave
+		if err != nil || time.Since(began) > 2*distance/10 || master.logEnd() != e.Written {
 			t.Errorf("without a change, Sync takes %v and writes up to %d: %v", time.Since(began), master.logEnd(), err)
 		}
 	})

@@ -219,7 +219,8 @@ func TestUnconfirmedChangeIsHiddenAndBuiltOn(t *testing.T) {
 		b.machine.SetFault(a.machine, memnet.Fault{Delay: time.Second})
 		hurried := func(call func(context.Context) error) {
 			t.Helper()
-			ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+			// A change begins with a Sync, which takes the first second.
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second+50*time.Millisecond)
 			defer cancel()
 			if err := call(ctx); !errors.Is(err, context.DeadlineExceeded) {
 				t.Fatalf("without an acknowledgement: %v", err)

@@ -102,6 +102,9 @@ func (m *machine) setPaths(f memnet.Fault) {
 
 func (m *machine) setPath(to *machine, f memnet.Fault) {
 	m.r.hasBadPath = m.r.hasBadPath || f != memnet.Fault{}
+	if f.Cut == memnet.Reset || f.Cut == memnet.NoDials {
+		m.hasRefusingPath, to.hasRefusingPath = true, true
+	}
 	m.r.network.SetFault(m.ip, to.ip, f)
 }
 

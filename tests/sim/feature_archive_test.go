@@ -208,9 +208,11 @@ func (t *topic) search(ctx context.Context, p *process, at place, stored, first 
 }
 
 // isOutOfOrder reports whether a clock that went back has left a message on the wrong side of one with a store time.
-// That can mislead a search in the archive. After a large step, it may be a message of another topic.
+// That can mislead a search in the archive. After a large step, it may be a message of another topic, also one that
+// precedes the first message of the queue in the same object.
 func (t *topic) isOutOfOrder(at place, stored, first int64) bool {
-	if _, back := t.r.masterSteps(period{from: t.r.born[t.seen[place{at.queue, first}].id]}); back > maxLead {
+	before := place{at.queue, max(first-1, 0)}
+	if _, back := t.r.masterSteps(period{from: t.r.born[t.seen[before].id]}); back > maxLead {
 		return true
 	}
 	for other, otherTime := range t.storeTimes {

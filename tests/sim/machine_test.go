@@ -38,6 +38,9 @@ const threshold = 16 << 10
 
 // machine outlasts the processes of its node.
 type machine struct {
+	// hasRefusingPath is set if a path of the machine may have refused connections since its node got a term.
+	hasRefusingPath bool
+
 	disk
 	r    *run
 	name string

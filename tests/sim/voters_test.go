@@ -49,9 +49,14 @@ type grant struct {
 	replication.Term
 	holder string // the ID of its store
 	at     time.Time
+	of     *process
 }
 
-// checkedLease has the rule "one-term": no node gets a term while another one may rely on its own.
+// mayEndEarly reports whether the machine of the holder may have refused the connections of the voters.
+func (g grant) mayEndEarly() bool { return g.of.isDead || g.of.hasRefusingPath }
+
+// checkedLease has the rule "one-term": no node gets a term while another one may rely on its own, unless the machine of
+// that one has refused connections.
 type checkedLease struct {
 	*raftlease.Lease
 	p *process
@@ -64,10 +69,11 @@ func (l *checkedLease) Acquire(ctx context.Context, c replication.Candidate) (re
 	case err != nil || term.Epoch < last.Epoch && time.Now().After(term.Until): // the answer has come late
 	case term.Epoch <= last.Epoch:
 		r.abort("one-term", "%s gets epoch %d after epoch %d", l.p.name, term.Epoch, last.Epoch)
-	case c.ID != last.holder && time.Now().Before(last.Until):
+	case c.ID != last.holder && time.Now().Before(last.Until) && !last.mayEndEarly():
 		r.abort("one-term", "%s gets a term %v before the last one ends", l.p.name, time.Until(last.Until))
 	default:
-		r.grant = grant{term, c.ID, time.Now()}
+		r.grant = grant{term, c.ID, time.Now(), l.p}
+		l.p.hasRefusingPath = l.p.hasRefusingPath && r.hasBadPath
 	}
 	return term, err
 }
