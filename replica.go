@@ -318,7 +318,7 @@ func (s *Store) submitInTerm(
 		if err := s.write(ctx, b, ms...); err != nil {
 			return err
 		}
-		return s.ensureSync(a.class.Origin, b.end)
+		return s.ensureSync(a.class.Origin, b.end, b.replicas)
 	})
 	if err != nil {
 		return nil, submitted{}, err
@@ -334,12 +334,14 @@ func (s *Store) submitInTerm(
 // The loss of a repeatable write only repeats work, so its sync can wait for the next record. A sync that began now
 // would delay that one. The write reaches the file at once, or a job that crashes the process would lose its receipt,
 // and never become a dead letter.
-func (s *Store) ensureSync(origin work.Origin, end int64) error {
+func (s *Store) ensureSync(origin work.Origin, end int64, r *replicas) error {
 	switch {
 	case !s.flushes(StoreDefault):
 	case origin == work.Repeatable:
 		s.checkpoints.SyncLate()
 		return s.appender.Write()
+	case r.commits():
+		r.master.BeginCommit()
 	default:
 		s.acks.Add(acks.Ack{End: end, Flush: true, Done: func(parts.Appended, error) {}})
 	}
@@ -359,19 +361,19 @@ type submitted struct {
 // awaitSubmitted waits until an append is durable, and for its replicas as the class of the waiter demands.
 func (s *Store) awaitSubmitted(ctx context.Context, waiter work.Class, a submitted) error {
 	r := a.replicas
-	if err := s.commit(ctx, a.end, StoreDefault); err != nil || !r.waits() {
-		return err
-	}
-	if waiter.ReplicasOptional {
-		return s.awaitOptional(ctx, r, a.end)
-	}
-	if a.optional && s.log.Max() < a.end {
-		// The caller only depends on the write of another one. A timeout would suggest that it has written something.
-		if err := r.admit(); err != nil {
+	if r.waits() && waiter.ReplicasOptional {
+		if err := s.awaitOptional(ctx, r, a.end); err != nil {
 			return err
 		}
+		return s.commit(ctx, a.end, StoreDefault) // which that wait has included, unless the replicas lag
 	}
-	_, err := r.held(ctx, a.end)
+	if r.waits() && a.optional && s.log.Max() < a.end {
+		// The caller only depends on the write of another one. A timeout would suggest that it has written something.
+		if err := r.admit(); err != nil {
+			return cmp.Or(s.commit(ctx, a.end, StoreDefault), err)
+		}
+	}
+	_, err := s.commitAll(ctx, a.end, r, StoreDefault)
 	return err
 }
 

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker"
+	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/etcdtest"
 	"github.com/warmlog/warmlog/replication/etcdlease"
 )
@@ -37,7 +38,12 @@ func TestConsumersAreServedWithOneOfTwoMembers(t *testing.T) {
 		!strings.Contains(info, "too few slaves") {
 		t.Errorf("the status without a slave is %s", info)
 	}
-	c.popInEachWay()
+	c.popWithoutOrder()
+	// Without an answer of a slave, the master cannot know that no successor gives the queue to another consumer.
+	if a := c.popAsk(remoting.PopMessage, "consumerGroup", "Ordered", "order", true); len(a.Body) > 0 ||
+		!strings.Contains(a.Remark, "too few slaves") {
+		t.Errorf("an ordered pop without a slave: %+v", a)
+	}
 
 	must(t, master.Close())
 	etcd.Stop()

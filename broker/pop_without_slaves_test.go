@@ -31,6 +31,17 @@ func awaitConfirmed(t testing.TB, slave, master *broker.Broker) {
 // popInEachWay uses all requests of pops on the messages 0 to 3. The new group G is left with 1, which is available.
 func (c client) popInEachWay() {
 	c.t.Helper()
+	c.popWithoutOrder()
+	ordered := []any{"consumerGroup", "Ordered", "order", true, "maxMsgNums", 1}
+	first := c.pop("0", ordered...)
+	c.pop("", ordered...)
+	c.ack(append(first[0], "consumerGroup", "Ordered"))
+	c.pop("1", ordered...)
+}
+
+// popWithoutOrder is the part of popInEachWay that never waits for a slave.
+func (c client) popWithoutOrder() {
+	c.t.Helper()
 	handles := c.pop("0 1 2", "maxMsgNums", 3)
 	c.ack(handles[0])
 	token := field(c.t, c.popAsk(remoting.PopMessage), "reviveQid")
@@ -39,12 +50,6 @@ func (c client) popInEachWay() {
 	c.popWant(remoting.Success, remoting.ChangeInvisibleTime, append(handles[2], "invisibleTime", 50)...)
 	c.ack(c.pop("2+", "pollTime", 60_000)...)
 	c.popWant(remoting.Success, remoting.ChangeInvisibleTime, append(handles[1], "invisibleTime", 0)...)
-
-	ordered := []any{"consumerGroup", "Ordered", "order", true, "maxMsgNums", 1}
-	first := c.pop("0", ordered...)
-	c.pop("", ordered...)
-	c.ack(append(first[0], "consumerGroup", "Ordered"))
-	c.pop("1", ordered...)
 
 	moved := []any{"consumerGroup", "Moved", "queueId", 0, "maxMsgNums", 1}
 	c.pop("0", moved...)

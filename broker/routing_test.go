@@ -60,6 +60,7 @@ func TestColdReadsGoToUsableSlaves(t *testing.T) {
 	for i := range 10 { // mqadmin updateSubGroup -w 7
 		c.ask(remoting.UpdateAndCreateGroup, fmt.Sprintf(`{"groupName":"seven%d","whichBrokerWhenConsumeSlowly":7}`, i))
 		c.ask(remoting.UpdateAndCreateGroup, fmt.Sprintf(`{"groupName":"home%d","whichBrokerWhenConsumeSlowly":0}`, i))
+		c.ask(remoting.UpdateAndCreateGroup, fmt.Sprintf(`{"groupName":"two%d","whichBrokerWhenConsumeSlowly":2}`, i))
 	}
 	expect("no slave", "[0]", sent("any", 0))
 	expect("no slave, and 7 is configured", "[0]", sent("seven", 0))
@@ -84,7 +85,9 @@ func TestColdReadsGoToUsableSlaves(t *testing.T) {
 	defer func() { must(t, nine.Close()) }()
 	waitfor.Equal(t, "usable slaves", 3, master.UsableSlaves)
 	awaitVisible(t, nine, master)
-	expect("9 must not be read", "[1 2 7]", sent("any", 0))
+	expect("all backlogs prefer one slave", "[1]", sent("any", 0))
+	c.ask(remoting.UpdateAndCreateGroup, `{"groupName":"nine0","whichBrokerWhenConsumeSlowly":9}`)
+	expect("9 must not be read", "[1]", sent("nine", 0))
 	expect("7 is configured", "[7]", sent("seven", 0))
 	expect("the master is configured", "[0]", sent("home", 0))
 	expect("consumers in the north", "[7]", sent("any", 0, "__ZONE_NAME", "north"))
@@ -95,16 +98,15 @@ func TestColdReadsGoToUsableSlaves(t *testing.T) {
 	behind.slow.Store(true)
 	fill()
 	// Broker 2 lacks these messages.
-	waitfor.Equal(t, "the suggested brokers", "[1 7]", func() string { return sent("any", 12) })
-	expect("2 has the messages", "[1 2 7]", sent("any", 0))
+	waitfor.Equal(t, "the suggested brokers", "[1]", func() string { return sent("two", 12) })
+	expect("2 has the messages", "[2]", sent("two", 0))
 	_, end, err := two.Store().QueueBounds(context.Background(), "Orders", 0)
 	must(t, err)
 	if a := there.pull("any0", "Orders", 0, end, 100); a.Code == remoting.Success || field(t, a, "suggestWhichBrokerId") != 0 {
 		t.Errorf("at the end of 2, which is far behind: %+v", a)
 	}
 	must(t, seven.Close())
-	waitfor.Equal(t, "the suggested brokers", "[1 2]", func() string { return sent("any", 0) })
-	expect("7 is configured, and dead", "[1 2]", sent("seven", 0))
+	waitfor.Equal(t, "the broker in place of a dead one", "[1]", func() string { return sent("seven", 0) })
 }
 
 // relay forwards a replication link. If slow is set, the slave receives one byte every 100 ms.

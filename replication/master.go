@@ -97,6 +97,8 @@ func (t tenure) NeedsReplicas() bool { return t.m.confirmed.Load() <= t.m.n.log.
 
 func (t tenure) Commits() bool { return t.m.n.log.Flushed }
 
+func (t tenure) BeginCommit() { signal(t.m.due) }
+
 func (t tenure) AskReplicas() func(context.Context) error { return t.m.ask(t.ws) }
 
 // serve lets slaves follow. continues: the log has every record that this node has ever sent.

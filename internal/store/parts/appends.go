@@ -22,8 +22,9 @@ type Appended struct {
 type Master interface {
 	// NeedsReplicas reports whether held would wait for another store with the next record.
 	NeedsReplicas() bool
-	// Commits reports whether held also syncs the log.
+	// Commits reports whether held also syncs the log. If so, BeginCommit has the present log synced without a wait.
 	Commits() bool
+	BeginCommit()
 	// AskReplicas asks the other stores whether this one is still their master. After wait has returned nil, no other
 	// master had accepted a record at the time of the question. It fails like held.
 	AskReplicas() (wait func(context.Context) error)
