@@ -89,7 +89,8 @@ func TestTimeoutForSlavesBeginsAfterTheSync(t *testing.T) {
 		began := time.Now()
 		must(t, waitfor.Receive(t, "the append that the slave has", confirmed))
 		err := waitfor.Receive(t, "the other append", unconfirmed)
-		if took := time.Since(began); !errors.Is(err, replication.ErrNotHeld) || took.Round(time.Second) != 3*time.Second {
+		took := time.Since(began)
+		if !errors.Is(err, replication.ErrNotHeld) || took.Round(time.Second) != 3*time.Second {
 			t.Errorf("%v after the sync: %v", took, err)
 		}
 	})
@@ -102,7 +103,8 @@ func TestContextEndsTheWaitForTheCommitter(t *testing.T) {
 		resume := master.stallSyncs()
 		ctx, cancel := context.WithTimeout(t.Context(), moment)
 		defer cancel()
-		if at, err := master.store.Append(ctx, anyMessage()); !errors.Is(err, context.DeadlineExceeded) || at.Size == 0 {
+		at, err := master.store.Append(ctx, anyMessage())
+		if !errors.Is(err, context.DeadlineExceeded) || at.Size == 0 {
 			t.Errorf("%+v, %v", at, err)
 		}
 		resume()

@@ -68,8 +68,8 @@
 // rule is in internal/core/proof.go.
 //
 // An election can thus succeed although no log is certain to have all acknowledged messages. The new master then logs
-// an error, and sets [Status].Loss. That happens if too few members of the in-sync set can vouch. With an inherited set,
-// it happens if more than Options.Acks of the known nodes cannot vouch, or one has a new disk. Unlike force, such
+// an error, and sets [Status].Loss. That happens if too few members of the in-sync set can vouch. With an inherited
+// set, it happens if more than Options.Acks of the known nodes cannot vouch, or one has a new disk. Unlike force, such
 // an election lets no node give up a confirmed message. Copied stores report no loss if one of them had the last term
 // of the lease, and was closed before it was copied.
 //

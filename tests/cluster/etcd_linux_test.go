@@ -152,8 +152,9 @@ func TestForcedPromotionAfterLossOfEtcdLosesNothing(t *testing.T) {
 	c.finish()
 }
 
-// The operator does not delete the keys, and the first broker that starts lacks messages. It is elected, but cannot
-// acknowledge alone, and has to copy from the others when they return.
+// The operator does not delete the keys, and the first broker that starts lacks messages. If the snapshot names it as
+// the last leader, it is elected, but cannot acknowledge alone. Otherwise it finds no second member that vouches. In
+// both cases it has to copy from the others when they return.
 func TestStaleSetOfARestoredEtcdLosesNoConfirmedMessage(t *testing.T) {
 	t.Parallel()
 	choices := map[string]func(*cluster) *node{"same": (*cluster).follower, "earlier": (*cluster).leads}
@@ -162,13 +163,18 @@ func TestStaleSetOfARestoredEtcdLosesNoConfirmedMessage(t *testing.T) {
 			t.Parallel()
 			c := startForRestore(t)
 			snapshot := c.saveEtcd()
-			behind := c.leaveBehind(choose(c))
+			first := choose(c)
+			behind := c.leaveBehind(first)
 			for _, n := range c.nodes {
 				n.kill()
 			}
 			c.replaceEtcd(snapshot)
 			c.end(behind)
-			waitfor.AtLeast(t, "the epoch of the node that lacks messages", 2, c.highestEpoch)
+			if name == "earlier" {
+				waitfor.AtLeast(t, "the epoch of the node that lacks messages", 2, c.highestEpoch)
+			} else {
+				waitfor.Text(t, "its search for other members", "another node has not been compared", first.log.String)
+			}
 			for _, n := range c.nodes {
 				must(t, n.start())
 			}

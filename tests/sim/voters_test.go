@@ -55,8 +55,8 @@ type grant struct {
 // mayEndEarly reports whether the machine of the holder may have refused the connections of the voters.
 func (g grant) mayEndEarly() bool { return g.of.isDead || g.of.hasRefusingPath }
 
-// checkedLease has the rule "one-term": no node gets a term while another one may rely on its own, unless the machine of
-// that one has refused connections.
+// checkedLease has the rule "one-term": no node gets a term while another one may rely on its own, unless the machine
+// of that one has refused connections.
 type checkedLease struct {
 	*raftlease.Lease
 	p *process

@@ -246,7 +246,7 @@ func (c *Core) answerOf(k *contact) *Report {
 }
 
 // hasHeardEnough reports whether the take-over has waited for the answers of this round. A current member of the
-// in-sync set needs only enough vouching ones. It gives the others a moment, except the leader whose failure it handles.
+// in-sync set needs only enough vouching ones. It gives the others a moment, except the leader that has failed.
 func (c *Core) hasHeardEnough() bool {
 	a := c.attempt
 	isMember := a.grant == byLease && !a.replaces && !a.distrusts && !a.again
