@@ -317,12 +317,17 @@ func (c *copier) flush(ctx context.Context) {
 			return
 		}
 		c.awaitGroup()
-		if err := c.n.log.Flush(ctx, c.n.log.Ends().Written); err != nil {
+		ends, began := c.n.log.Ends(), time.Now()
+		if err := c.n.log.Flush(ctx, ends.Written); err != nil {
 			c.fail(err)
 			return
 		}
+		took, isOvertaken := time.Since(began), c.link.peer.written.Load() >= ends.Written
 		if c.link.send(c.held().frame()) != nil {
 			return
+		}
+		if c.n.o.Lease != nil && ends.Durable < ends.Written {
+			c.n.log.Disk.ObserveSlaveSync(took, isOvertaken)
 		}
 	}
 }

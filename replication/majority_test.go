@@ -169,3 +169,30 @@ func TestStallOfAllDisksCostsNoElection(t *testing.T) {
 		}
 	})
 }
+
+// A backlog may slow the syncs of a slave only while the appends do not depend on them.
+func TestSlaveIsSpareOnlyWhileAnotherOneConfirms(t *testing.T) {
+	t.Parallel()
+	for size, want := range map[int]bool{2: false, 3: true} {
+		t.Run(fmt.Sprint(size), inBubble(func(t *testing.T) {
+			g := startMajority(t, size)
+			master, slow := g.members[0], g.members[1]
+			slow.slowSyncs(5 * latency)
+			isSpare := func() bool {
+				for range 10 {
+					must(t, master.send(10))
+				}
+				return parts.Of(slow.store).Disk.IsSpare()
+			}
+			if isSpare() != want {
+				t.Errorf("the slow slave is spare: %t", !want)
+			}
+			for _, m := range g.members[2:] {
+				m.hang()
+			}
+			if time.Sleep(time.Second); isSpare() {
+				t.Error("the only slave that confirms is spare")
+			}
+		}))
+	}
+}

@@ -46,6 +46,7 @@ type Disk struct {
 	mu      sync.Mutex
 	speed   speed
 	turn    turn
+	spare   spare
 	next    time.Time     // when the next turn is due
 	stopped bool          // see Stop
 	syncing bool          // between BeginSync and EndSync
@@ -182,7 +183,7 @@ func (d *Disk) ReadAt(
 // run calls do for as many of n bytes as fit into the next turn, and returns their number. isSparse is set if do
 // may need the disk for only a part of them.
 func (d *Disk) run(ctx context.Context, work Work, n int64, isSparse bool, do func(n int64) error) (int64, error) {
-	if !d.hasWriter() {
+	if !d.hasWriter() || work == Reads && d.IsSpare() {
 		return n, do(n)
 	}
 	n, err := d.admit(ctx, work, n)

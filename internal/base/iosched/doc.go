@@ -29,6 +29,7 @@
 //	line.go       limits concurrent reads; consumer groups and kinds of work take turns
 //	disk.go       admits background I/O in turns, and keeps them away from syncs
 //	speed.go      how many bytes a turn has, and how often one begins
+//	spare.go      when the reads of a slave need no turns
 //	limit.go      the rate limit that a user sets for a tool
 //	writeback.go  dirty pages of other files, before their sync
 //
