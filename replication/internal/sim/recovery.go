@@ -152,11 +152,20 @@ func (w *world) awaitElection(healthy []*node, resumed func() bool) (needsForce 
 }
 
 // isSetUnusable reports whether the in-sync set elects no node although all of them answer: no member has its store
-// any more, or the set is inherited and has names that the nodes have given up since.
+// any more, or the set is inherited and has names or addresses that the nodes have given up since.
 func (w *world) isSetUnusable() bool {
 	hasStore := func(m core.Member) bool { return w.bearers[m].state.ID == m.ID }
-	hasOldNames := w.lease.hidden != nil && w.oracle.renamed
-	return w.elected && (hasOldNames || !slices.ContainsFunc(w.lease.inSync, hasStore))
+	missesNodes := w.lease.hidden != nil && (w.oracle.renamed || slices.ContainsFunc(w.lease.inSync, w.hasOldAddress))
+	return w.elected && (missesNodes || !slices.ContainsFunc(w.lease.inSync, hasStore))
+}
+
+// hasOldAddress reports whether a member knows a node only at an address that it has left. With an inherited set, the
+// member has to ask that node, which cannot tell its new address, because only members take the lease.
+func (w *world) hasOldAddress(m core.Member) bool {
+	return slices.ContainsFunc(w.nodes, func(n *node) bool {
+		address, isKnown := w.bearers[m].state.Slaves[n.name]
+		return isKnown && address != n.address
+	})
 }
 
 // leaderKnowsTooFew reports whether a faulty leader has never heard of a healthy node that the others need to go on.
