@@ -46,7 +46,7 @@ var guards = []guard{
 	{"only the last leader vouches alone", sim.Kept, "proof.go",
 		"witness.Led.Number == a.lastTerm",
 		"(witness.Led.Number == a.lastTerm || planted(NAME) && witness.Led.Number > 0)"},
-	{"release 0.7 leaves no spare member", sim.Kept, "majority.go",
+	{"release 0.7 leaves no spare member", sim.InSync, "majority.go",
 		"\tif !slices.ContainsFunc(members,", "if planted(NAME) || !slices.ContainsFunc(members,"},
 	{"a set shrinks when its rest has caught up", sim.InSync, "insync.go",
 		"return lacking <=", "return planted(NAME) || lacking <="},
