@@ -13,6 +13,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/mapfile"
+	"github.com/warmlog/warmlog/internal/files/memo"
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/pulls"
@@ -23,10 +24,10 @@ import (
 // Get answers one pull. It reuses the caller's batch. Package getmessage describes statuses, errors and the
 // lifetime of the records.
 //
-// At the end of a queue, Get first dispatches the rest of the log: it finds every message whose append has
-// returned. So does a batch that reaches the end: its MaxOffset counts those messages. Before the end, a
-// read-only store does not look at its writer: it learns of trims and deletions there, or by a call such as
-// [Store.QueueBounds].
+// Near the end of a queue, Get first dispatches the rest of the log: it finds every message whose append has returned.
+// If a batch reaches the end only by a filter or with its last message, its MaxOffset still counts those messages. A
+// read-only store looks at its writer only at the end: it learns of new messages, trims and deletions there, or by a
+// call such as [Store.QueueBounds].
 //
 // The master of a node fetches a backlog, and messages that it no longer has, from a slave: see
 // docs/page-cache.md#fetching-from-the-slave.
@@ -82,6 +83,7 @@ func (s *Store) answer(
 	if s.closed.Load() {
 		return nil, ErrClosed
 	}
+	leavesRest := o.IsWatched || s.dispatchFor(req) // the later records are for the dispatcher
 	read, err := s.get(ctx, req, b, o)
 	if err != nil {
 		return nil, s.explained(err)
@@ -92,7 +94,7 @@ func (s *Store) answer(
 			return nil, s.explained(err)
 		}
 	default:
-		if b.NextOffset >= b.MaxOffset && !o.IsWatched {
+		if b.NextOffset >= b.MaxOffset && !leavesRest {
 			s.updateEnd(ctx, req, b, read)
 		}
 	}
@@ -103,6 +105,24 @@ func (s *Store) answer(
 		s.noteRead(req, b)
 	}
 	return read, nil
+}
+
+// dispatchFor dispatches the rest of the log if a request has room for more messages than its queue has so far, and
+// reports whether it did. An append does not wait for dispatch, so a program that appends three messages and pulls once
+// would otherwise get one, two or three of them.
+func (s *Store) dispatchFor(req *getmessage.Request) bool {
+	if s.readOnly || s.dispatch.Offset() >= s.log.Max() {
+		return false
+	}
+	q, ok := s.view.Find(req.Topic, req.QueueID)
+	if !ok {
+		return false
+	}
+	if end, _ := q.KnownEnd(); end-max(req.Offset, 0) >= int64(cmp.Or(req.MaxMessages, memo.DefaultMessages)) {
+		return false
+	}
+	s.dispatch.CatchUp()
+	return true
 }
 
 // noteRead tells the node of a group that reads here, although no pull of the node has sent it.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/memo"
 )
 
 // Request is one pull at a store: of Store.Get, Store.Pull or Store.PullAny. A node takes a node.PullRequest instead.
@@ -57,7 +58,7 @@ type Limits struct {
 
 const (
 	defaultFilterBytes = 16000 // source: MessageStoreConfig, as for the other defaults
-	defaultMessages    = 32
+	defaultMessages    = memo.DefaultMessages
 	defaultBytes       = 256 << 10
 	defaultDiskCount   = 8
 	defaultDiskBytes   = 64 << 10

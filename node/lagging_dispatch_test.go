@@ -43,7 +43,7 @@ func TestSlaveKeepsAConsumerWhileItsDispatchLags(t *testing.T) {
 			master.fill("lagging", 600)
 			slave.follows(master)
 
-			p := slave.tryPull(t.Context(), node.PullRequest{Topic: topic, Filter: entryHook(resume)})
+			p := slave.tryPull(t.Context(), node.PullRequest{Topic: topic, MaxMessages: 1, Filter: entryHook(resume)})
 			if p.err != nil || p.NextOffset != 1 || p.Next != slave.asNext(node.Backlog) {
 				t.Errorf("policy %v: the slave answers %+v", policy, p)
 			}

@@ -7,6 +7,9 @@ import (
 	"github.com/warmlog/warmlog/internal/files/turns"
 )
 
+// DefaultMessages is the MaxMessages of a request that sets none.
+const DefaultMessages = 32
+
 // Mark is the place of a reader after a pull. The zero value matches no request.
 type Mark struct {
 	Generation *generation.Generation // nil: the queue was unknown
