@@ -98,13 +98,11 @@ func TestTrimWithASlave(t *testing.T) {
 	master.kill()
 	good(t, at(atSlave.Address, "promote --force")...)
 	serveMember(t, t.TempDir(), "--broker-id", "2", "--master-ha", atSlave.HA)
-	waitfor.Text(t, "the queues after the fail-over", "trimmed 0 messages in 2 queues", func() string {
-		out, errOut, _ := tool(t, below(atSlave, "2")...)
-		if strings.Contains(out, "trimmed 2 messages") {
-			t.Fatalf("the fail-over has lost the trim: %s", out)
-		}
-		return out + errOut
-	})
+	conn = dial(t, atSlave.Address)
+	awaitSend("probe", 0, remoting.Success) // the new master hides its last records until a slave has them
+	if out := good(t, below(atSlave, "2")...); !strings.Contains(out, "trimmed 0 messages in 2 queues") {
+		t.Errorf("the fail-over has lost the trim: %s", out)
+	}
 }
 
 func TestTrimFailsAtAServerWithoutTheRequest(t *testing.T) {
