@@ -505,6 +505,7 @@ func (s *Store) openLedger() {
 		Closed:     &s.closed,
 		HasGroups:  s.groups != nil,
 		Dispatched: s.dispatch.Offset,
+		CatchUp:    s.dispatch.CatchUp,
 		IsMaster:   func() bool { return s.Role() == getmessage.Master },
 		Limits: func() work.Limits {
 			l := s.retention.Limits()

@@ -9,6 +9,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/internal/testing/allocs"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
@@ -102,5 +103,46 @@ func TestPullAheadOfDispatch(t *testing.T) {
 	must(t, s.Get(ctx, &getmessage.Request{Topic: "orders", Offset: 3000}, &batch))
 	if batch.Status != getmessage.OffsetOverflowBadly || batch.NextOffset != 2000 {
 		t.Errorf("above the end: %v, and go on at %d", batch.Status, batch.NextOffset)
+	}
+}
+
+// Written appends are faster than the wake-up of dispatch, so most rounds have messages that are only in the log.
+func TestOnePullReturnsAllMessagesThatFit(t *testing.T) {
+	s := storetest.Create(t, t.TempDir(), warmlog.Options{Durability: warmlog.Written, QueueFileSize: 20_000})
+	var batch getmessage.Batch
+	defer batch.Release()
+	for from := int64(0); from < 600; from += 3 {
+		storetest.Append(t, s, "orders", 0, from, 1)
+		must(t, s.Dispatch(t.Context()))
+		_, err := s.Put(t.Context(), warmlog.PutOptions{},
+			storetest.Message("orders", 0, from+1, 10), storetest.Message("orders", 0, from+2, 10))
+		must(t, err)
+		must(t, s.Get(t.Context(), &getmessage.Request{Topic: "orders", Offset: from}, &batch))
+		if got := len(batch.Records()); got != 3 {
+			t.Fatalf("the pull at %d returns %d of 3 messages", from, got)
+		}
+	}
+}
+
+// claimingHolder has work in all messages of its topic.
+type claimingHolder struct{ pausingHolder }
+
+func (claimingHolder) Topic() string        { return "held" }
+func (claimingHolder) Claims() []work.Claim { return []work.Claim{{}} }
+
+// On a full disk, a debt that included the other messages would refuse the writes that free a segment.
+func TestDebtOmitsOtherMessagesThatAwaitDispatch(t *testing.T) {
+	const otherBytes = 128 << 10
+	s := storetest.Create(t, t.TempDir(), warmlog.Options{Durability: warmlog.Written, SegmentSize: 32 << 20})
+	ledger := parts.Of(s).Work
+	ledger.AddHolder(claimingHolder{})
+	for round := range int64(20) {
+		_, err := s.Put(t.Context(), warmlog.PutOptions{},
+			storetest.Message("held", 0, round, 10), storetest.Message("orders", 0, round, otherBytes))
+		must(t, err)
+		debt, err := ledger.Recount(t.Context())
+		if err != nil || debt == 0 || debt >= otherBytes {
+			t.Fatalf("the debt of %d small messages is %d bytes: %v", round+1, debt, err)
+		}
 	}
 }

@@ -46,7 +46,10 @@ func (l *Ledger) Recount(ctx context.Context) (int64, error) {
 // countClaimsLocked returns the number of messages that holders claim, and their cost.
 func (l *Ledger) countClaimsLocked(ctx context.Context) (messages, bytes int64, err error) {
 	o := &l.options
-	// Records that are not dispatched have no entries yet. Any of them may be held.
+	// Records that are not dispatched have no entries yet. Any of them may be held, so there should be few.
+	if len(l.Holders()) > 0 {
+		o.CatchUp()
+	}
 	undispatched, isBehind := o.Appender.End()-o.Dispatched(), false
 	for _, h := range l.Holders() {
 		for _, c := range h.Claims() {

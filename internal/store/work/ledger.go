@@ -43,7 +43,7 @@
 //
 // Crash: the journal reports its state again when it is loaded. Until then the last saved count applies.
 //
-// Ledger.mu is locked after the journal and the store's gate, and before the appender.
+// Ledger.mu is locked after the journal and the store's gate, and before the dispatcher and the appender.
 package work
 
 import (
@@ -71,6 +71,8 @@ type Options struct {
 	HasGroups bool
 	// Dispatched returns the physical offset up to which the queues are complete.
 	Dispatched func() int64
+	// CatchUp dispatches the visible log.
+	CatchUp func()
 	// Closed is set once the store closes.
 	Closed *atomic.Bool
 	// IsMaster reports whether the store is a master. A slave owes nothing.
