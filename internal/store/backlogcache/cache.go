@@ -62,6 +62,7 @@ type Cache struct {
 	listed      time.Time // by removeMissing
 	pausedUntil time.Time // see idleShare
 	warned      time.Time
+	evicted     eviction
 
 	// removing is held while files are deleted, so that their space is free when any caller returns.
 	removing sync.Mutex

@@ -21,13 +21,6 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-func evictSegment(t *testing.T, path string) {
-	file, err := os.Open(path)
-	must(t, err)
-	defer file.Close()
-	storetest.Evict(t, file)
-}
-
 func sizeOf(t *testing.T, path string) int64 {
 	info, err := os.Stat(path)
 	must(t, err)
@@ -147,7 +140,9 @@ func TestCacheIsDroppedInAnyDoubt(t *testing.T) {
 func TestReadersOfAClosedStoreKeepItsCache(t *testing.T) {
 	f := newLagging(t, warmlog.Options{})
 	f.restart(func() {
-		storetest.Whole(t, storetest.Open(t, f.dir, warmlog.Options{DropBehind: true}), topic(0), 0, f.rounds)
+		reader := storetest.Open(t, f.dir, warmlog.Options{DropBehind: true})
+		storetest.Whole(t, reader, topic(0), 0, f.rounds)
+		must(t, reader.Close()) // its mappings would keep the log in the page cache
 		if _, corrupt := storetest.Verify(t, f.dir); len(corrupt) > 0 {
 			t.Errorf("corrupt: %v", corrupt)
 		}

@@ -12,7 +12,15 @@ const (
 	minHorizon = 32 << 20
 	// maxSpan limits the length of a range, and so the time and the space that one run takes.
 	maxSpan = 256 << 20
+	// After an eviction has lowered the horizon, it rises by one byte for this many of the log.
+	riseShare = 64
 )
+
+// eviction is the last measurement that has found evicted pages.
+type eviction struct {
+	horizon int64 // 0: there was none
+	logEnd  int64
+}
 
 func (c *Cache) minHorizon() int64 { return cmp.Or(c.store.MinHorizon, minHorizon) }
 
@@ -21,11 +29,19 @@ func (c *Cache) maxHorizon() int64 { return max(c.store.Threshold(), c.minHorizo
 // horizon returns the distance from the end of the log at which records are copied. That is the threshold, or half of
 // the distance at which the kernel evicts pages, if other users of the memory leave less. The other half is the time
 // for the copy.
+//
+// The kernel evicts in bursts, so that distance varies by a factor of three within seconds. A horizon that followed it
+// upwards would lose an eighth of the records to the next burst, and reading those from the log would halve the rate of
+// a backlog. So the horizon falls at once, but rises slowly.
 func (c *Cache) horizon(end int64) int64 {
 	// Pages from before Open can be absent because the machine was restarted.
 	oldest, limit := max(c.opened, c.store.Log.Min()), c.maxHorizon()
+	if last := c.evicted; last.horizon > 0 {
+		limit = min(limit, last.horizon+max(end-last.logEnd, 0)/riseShare)
+	}
 	for h := c.minHorizon(); h < limit && end-2*h >= oldest; h += h/4 + 1 {
 		if at := end - 2*h; c.isAbsent(at) && at < c.recordsEnd(at) {
+			c.evicted = eviction{horizon: h, logEnd: end}
 			return h
 		}
 	}

@@ -2,6 +2,7 @@ package backlogcache_test
 
 import (
 	"iter"
+	"os"
 	"testing"
 
 	"github.com/warmlog/warmlog"
@@ -243,7 +244,7 @@ func TestEvictedRecordsAreNotReadForTheCache(t *testing.T) {
 }
 
 func TestCopiesBeginEarlierIfTheKernelEvictsEarlier(t *testing.T) {
-	f := newFixture(t, warmlog.Options{Durability: warmlog.Flushed}) // which maps no pages, so that they can go
+	f := newFixture(t, warmlog.Options{Durability: warmlog.Flushed})
 	f.options.Memory.Bytes = 1 << 30
 	f.restart(nothing)
 	f.move("billing", 0, 0)
@@ -257,8 +258,16 @@ func TestCopiesBeginEarlierIfTheKernelEvictsEarlier(t *testing.T) {
 	if put(300); f.stats().CacheWrittenBytes != 0 {
 		t.Fatal("records were copied although the page cache has room for all")
 	}
-	evictSegment(t, f.store.Segments()[0].File)
+	storetest.EvictOpenLog(t, f.store, 0, segment)
 	if put(1); f.checkSize() == 0 {
 		t.Error("nothing was copied after the first eviction")
+	}
+
+	// Between two bursts of evictions, all pages near the end of the log are resident.
+	_, err := os.ReadFile(f.store.Segments()[0].File)
+	must(t, err)
+	written := f.stats().CacheWrittenBytes
+	if put(300); f.stats().CacheWrittenBytes == written {
+		t.Error("the copies have stopped, so the next burst would evict records that have none")
 	}
 }

@@ -125,7 +125,11 @@ func (w *writer) addExtent(ctx context.Context, e *extent, queue key) error {
 	from := w.run.From // rises, so that the keys stay sorted whatever the entries are
 	for off, one := range entriesOf(e.queue, e.first, e.end, &w.entries) {
 		isInRange := one.Real() && one.Offset >= from && one.Offset < w.run.To && one.End() <= w.base+int64(len(w.data))
-		if !isInRange || !w.isResident(one) {
+		if !isInRange {
+			continue
+		}
+		if !w.isResident(one) {
+			w.lateAt = 0 // the kernel has begun to evict this range
 			continue
 		}
 		if w.block.Size+int64(one.Size) > maxBlock {
