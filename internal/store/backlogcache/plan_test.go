@@ -245,6 +245,7 @@ func TestEvictedRecordsAreNotReadForTheCache(t *testing.T) {
 
 func TestCopiesBeginEarlierIfTheKernelEvictsEarlier(t *testing.T) {
 	f := newFixture(t, warmlog.Options{Durability: warmlog.Flushed})
+	storetest.NeedEviction(t, f.dir)
 	f.options.Memory.Bytes = 1 << 30
 	f.restart(nothing)
 	f.move("billing", 0, 0)
