@@ -83,7 +83,8 @@ func (s *Store) answer(
 	if s.closed.Load() {
 		return nil, ErrClosed
 	}
-	leavesRest := o.IsWatched || s.dispatchFor(req) // the later records are for the dispatcher
+	// A watched reader leaves dispatch to the background. Any other one needs it only once, before or after its read.
+	skipsDispatch := o.IsWatched || s.dispatchFor(req)
 	read, err := s.get(ctx, req, b, o)
 	if err != nil {
 		return nil, s.explained(err)
@@ -94,7 +95,7 @@ func (s *Store) answer(
 			return nil, s.explained(err)
 		}
 	default:
-		if b.NextOffset >= b.MaxOffset && !leavesRest {
+		if b.NextOffset >= b.MaxOffset && !skipsDispatch {
 			s.updateEnd(ctx, req, b, read)
 		}
 	}

@@ -322,6 +322,7 @@ func (c *copier) flush(ctx context.Context) {
 			c.fail(err)
 			return
 		}
+		// At a slave, peer.written is the high watermark of the master.
 		took, isOvertaken := time.Since(began), c.link.peer.written.Load() >= ends.Written
 		if c.link.send(c.held().frame()) != nil {
 			return

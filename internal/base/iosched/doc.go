@@ -13,7 +13,8 @@
 //
 // Pulls from disk, the copy for a slave, scans, snapshots and the write-back before a checkpoint run in turns. Reads of
 // resident bytes, of the last 4 MiB of the log and of a single record by its offset need none. Neither do the zeros
-// ahead of a Flushed log: they pause during a sync, and turns yield to them.
+// ahead of a Flushed log: they pause during a sync, and turns yield to them. A slave also reads without turns while no
+// append waits for its syncs: see spare.go.
 //
 // # Write-back
 //

@@ -3,7 +3,7 @@ package iosched
 import "time"
 
 // A slave whose master confirms records without it is spare: no append waits for its syncs. Its reads then need no
-// turns, which gives a backlog half as much bandwidth again on a cloud volume.
+// turns, which makes a backlog up to 1.5 times as fast on a cloud volume.
 
 const (
 	// A slave stays spare for spareTime after the master has overtaken one of its syncs.
@@ -12,7 +12,8 @@ const (
 	// backlog, too. One that they have not waited for may take maxOvertaken, so that the slave stays in sync.
 	maxAwaited   = 10 * time.Millisecond
 	maxOvertaken = 200 * time.Millisecond
-	// After a sync that was too slow, reads take turns for neededTime. So a new attempt delays few appends.
+	// After a sync that was too slow, reads take turns for neededTime. It is long, because each return to reads
+	// without turns can delay the appends of one more sync.
 	neededTime = 10 * time.Second
 )
 

@@ -46,7 +46,8 @@ func (l *Ledger) Recount(ctx context.Context) (int64, error) {
 // countClaimsLocked returns the number of messages that holders claim, and their cost.
 func (l *Ledger) countClaimsLocked(ctx context.Context) (messages, bytes int64, err error) {
 	o := &l.options
-	// Records that are not dispatched have no entries yet. Any of them may be held, so there should be few.
+	// Records that are not dispatched have no entries yet, so all their bytes count as held. Dispatch comes first,
+	// because that excess could otherwise refuse the write that frees a full disk.
 	if len(l.Holders()) > 0 {
 		o.CatchUp()
 	}
