@@ -70,6 +70,32 @@ func TestLockHolder(t *testing.T) {
 	}
 }
 
+// A lock that outlasted Close would keep the next writer from taking it, and read-only stores at an old synced offset.
+func TestClosedStateFileIsFreeDespiteCopiedDescriptor(t *testing.T) {
+	s := Store(t.TempDir())
+	f, _, err := OpenState(s.State())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(f.Update(func(*State) {}), f.SetSynced(100)); err != nil {
+		t.Fatal(err)
+	}
+	if held, _, err := LockHolder(s.State()); !held || err != nil {
+		t.Fatalf("the open file is not locked: %v", err)
+	}
+	copied, err := unix.Dup(int(f.file.Fd()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Close(copied)
+	if err := f.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if held, _, err := LockHolder(s.State()); held || err != nil {
+		t.Errorf("the closed file is still locked: %v", err)
+	}
+}
+
 // A process that is being started has copies of all descriptors of its parent. They do not hold a released lock.
 func TestReleasedLockIsFreeDespiteCopiedDescriptor(t *testing.T) {
 	s := Store(t.TempDir())

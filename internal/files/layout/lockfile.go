@@ -104,7 +104,12 @@ func unlockFile(f *os.File) error {
 	lockedFiles.Lock()
 	defer lockedFiles.Unlock()
 	lockedFiles.list = slices.DeleteFunc(lockedFiles.list, func(l lockedFile) bool { return l.file == f })
-	// Close alone is not enough: a child process that is just being started has a copy of the descriptor.
+	return unlockAndClose(f)
+}
+
+// unlockAndClose releases the lock on the first byte of a file, if it has one. Close alone is not enough: a child
+// process that is just being started has a copy of the descriptor.
+func unlockAndClose(f *os.File) error {
 	unlock := firstByte()
 	unlock.Type = unix.F_UNLCK
 	return errors.Join(setLock(f, unlock), f.Close())
@@ -127,7 +132,7 @@ func lockDirectory(path string, how int) (*os.File, error) {
 	return nil, &fs.PathError{Op: "lock", Path: path, Err: err}
 }
 
-// unlockDirectory releases and closes a directory of lockDirectory. As in unlockFile, Close alone is not enough.
+// unlockDirectory releases and closes a directory of lockDirectory. As in unlockAndClose, Close alone is not enough.
 func unlockDirectory(dir *os.File) error {
 	return errors.Join(os.NewSyscallError("flock", unix.Flock(int(dir.Fd()), unix.LOCK_UN)), dir.Close())
 }

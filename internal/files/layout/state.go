@@ -416,5 +416,5 @@ func (f *StateFile) SetWatermark(off int64) error {
 	return nil
 }
 
-// Close closes the file.
-func (f *StateFile) Close() error { return f.file.Close() }
+// Close releases the lock of [StateFile.SetSynced], and closes the file.
+func (f *StateFile) Close() error { return unlockAndClose(f.file) }
