@@ -139,6 +139,33 @@ func TestConsumerFallsBackToTheSlaveAndReturns(t *testing.T) {
 	})
 }
 
+// The kernel of a master that hangs still accepts each new connection of its slave.
+func TestSlaveReturnsNoConsumerToAMasterThatHangs(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		master, slave := openPair(t)
+		master.fill("first", 10)
+		slave.follows(master)
+		master.close()
+		slave.losesMaster()
+		o := master.options.Replication
+		silent, err := o.Network.Listen(o.Listen)
+		storetest.Must(t, err)
+		defer silent.Close()
+		conn, err := silent.Accept()
+		storetest.Must(t, err)
+		defer conn.Close()
+		_, err = conn.Read(make([]byte, 1)) // the greeting
+		storetest.Must(t, err)
+
+		if next := slave.pull(0).Next; next != (node.Next{Member: slave.self(), Reason: node.NoMaster}) {
+			t.Errorf("the consumer is sent to %+v", next)
+		}
+		if link := slave.Replication().Status().Master; link.Connected {
+			t.Errorf("the slave reports %+v", link)
+		}
+	})
+}
+
 func TestSlaveReturnsAConsumerThatIsAheadOfIt(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		master, slave := openPair(t)

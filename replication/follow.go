@@ -184,6 +184,10 @@ func (c *causes) isNew(err error) bool {
 
 // attach follows the master at the other end of a connection.
 func (n *Node) attach(ctx context.Context, l *link) error {
+	if n.o.Protocol == Warmlog { // RocketMQ's protocol has no greeting
+		l.peer.silent.Store(true)
+		l.peer.setState(n.following.Load().link().State) // the last failure stands until the master answers
+	}
 	n.following.Store(l.peer)
 	n.changed.Changed()
 	if n.o.Protocol == RocketMQ {

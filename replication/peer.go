@@ -42,6 +42,7 @@ type peer struct {
 
 	placed atomic.Bool // a master has said where the log continues
 	gone   atomic.Bool // the connection has ended
+	silent atomic.Bool // a master has not answered the greeting yet
 
 	joined atomic.Pointer[joining] // of a master; nil until this node follows it by this package's protocol
 	// insteadOf is the last connection with the known master, if this one only asks another node. It can be nil.
@@ -89,9 +90,16 @@ func (p *peer) end(err error) {
 // master returns the connection that stands for the master of a slave whose last connection is p.
 func (p *peer) master() *peer { return cmp.Or(p.insteadOf.Load(), p) }
 
+// isConnected reports whether the other node has answered, and the connection has not ended. A connection alone shows
+// nothing, because the kernel of a process that hangs still accepts it.
+func (p *peer) isConnected() bool { return !p.gone.Load() && !p.silent.Load() }
+
 // link returns the connection for a status.
 func (p *peer) link() Link {
-	return Link{Name: p.masterName.Load().(string), Address: p.address, Connected: !p.gone.Load(), State: p.state.Load().(string), Heard: began.Add(time.Duration(p.heard.Load())), Bytes: p.bytes.Load()}
+	return Link{
+		Name: p.masterName.Load().(string), Address: p.address, Connected: p.isConnected(),
+		State: p.state.Load().(string), Heard: began.Add(time.Duration(p.heard.Load())), Bytes: p.bytes.Load(),
+	}
 }
 
 // holds returns the physical offset up to which a connected slave has the log, in memory or on disk; -1: unknown. It is

@@ -166,7 +166,7 @@ func (m *master) status(s *Status) {
 // Other is another node of the group, as far as a pull needs it.
 type Other struct {
 	Name string // its address for slaves that use RocketMQ's protocol; empty for a master that is not known yet
-	// Connected is set while there is a connection.
+	// Connected is set while there is a connection on which the other node has answered.
 	Connected bool
 	// Written is the physical offset up to which a slave has the log, or a master shows it; -1: unknown.
 	Written int64
@@ -178,7 +178,7 @@ type Other struct {
 func (n *Node) Others(all []Other) []Other {
 	if !n.leading.Load() {
 		p := n.following.Load().master()
-		return append(all, Other{p.link().Name, !p.gone.Load(), p.written.Load()})
+		return append(all, Other{p.link().Name, p.isConnected(), p.written.Load()})
 	}
 	m := &n.master
 	m.mu.Lock()

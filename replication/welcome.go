@@ -14,6 +14,8 @@ func (n *Node) introduce(l *link, why purpose, what want) (nonce []byte, err err
 	if nonce, err = n.greet(l); err != nil {
 		return nil, err
 	}
+	l.peer.setState("connected")
+	l.peer.silent.Store(false)
 	report := n.driver.view().report
 	ends, size, st := n.log.Ends(), n.store.SegmentSize(), n.state.get()
 	report.Log.Epochs = nil
