@@ -76,7 +76,8 @@ func (c *Cluster) settingsTakenBack() error {
 //
 // A slave changes its own table instead if its master does not record its users. It also does so while it has no
 // master, so that an operator can still lock a user out. The newest change of a user wins when the master returns. But
-// if messages wait for slaves, a slave without a master refuses the change, because it could not be confirmed.
+// if messages wait for slaves, a slave without a master refuses the change, because it could not be confirmed. So does
+// one that does not know yet whether its master records its users.
 func (c *Cluster) ChangeUser(r *remoting.Request, name string, change func(*acl.User) (*acl.User, error)) error {
 	if !c.replication.IsMaster() && c.router.Follows() && c.settings.MasterRecordsUsers() {
 		if err := c.AskMaster(r); !errors.Is(err, ErrNoMaster) {
@@ -91,7 +92,7 @@ func (c *Cluster) ChangeUser(r *remoting.Request, name string, change func(*acl.
 		return warmlog.ErrClosed
 	case c.replication.IsMaster():
 		err = c.settings.ChangeUser(c.ctx, name, change)
-	case isPassedOn(r), c.o.WaitsForSlaves() && (!c.router.Follows() || c.settings.MasterRecordsUsers()):
+	case isPassedOn(r), c.o.WaitsForSlaves() && (!c.router.Follows() || !c.settings.MasterOmitsUsers()):
 		return protocol.Refuse(remoting.ServiceNotAvailable, "nothing was changed: %v", ErrNoMaster)
 	default:
 		err = c.o.Users.Change(name, change)

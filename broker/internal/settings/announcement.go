@@ -45,11 +45,25 @@ func (l *Log) announce(last *announced) {
 // MasterRecordsUsers reports whether the master of the present epoch writes records of users that this broker can
 // read. One with another administrator does not.
 func (l *Log) MasterRecordsUsers() bool {
+	epoch, isReadable := l.readAnnouncement()
+	return isReadable && epoch == l.o.Replication.Epoch()
+}
+
+// MasterOmitsUsers reports whether the master of this slave is known to write no such records. Both results are false
+// until the announcement has arrived.
+func (l *Log) MasterOmitsUsers() bool {
+	hasArrived := l.o.CopiesTables || l.parts.Replication.Outdated(announcementDocument) == nil
+	_, isReadable := l.readAnnouncement()
+	return hasArrived && !isReadable
+}
+
+// readAnnouncement returns the epoch of the last announcement, and whether this broker can read that master's users.
+func (l *Log) readAnnouncement() (epoch int64, isReadable bool) {
 	var a announcement
 	d, ok := l.o.Replication.Document(announcementDocument)
-	if !ok || l.users == nil || json.Unmarshal(d.Data, &a) != nil || a.Epoch != l.o.Replication.Epoch() {
-		return false
+	if !ok || l.users == nil || json.Unmarshal(d.Data, &a) != nil {
+		return 0, false
 	}
 	_, err := l.users.Unseal(a.Admin)
-	return err == nil
+	return a.Epoch, err == nil
 }
