@@ -195,7 +195,7 @@ func changeOnFullDisk(t *testing.T, change settingChange) {
 		want = unchanged
 	}
 	m.awaitAnswers(want)
-	must(t, os.Remove(filler))
+	disktest.Free(t, filler)
 }
 
 func TestAllBrokersAgreeOnAChangeAfterEachFault(t *testing.T) {

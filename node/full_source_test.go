@@ -2,13 +2,13 @@ package node_test
 
 import (
 	"errors"
-	"os"
 	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
+	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
@@ -57,7 +57,7 @@ func TestFullSourceSuppliesItsHistory(t *testing.T) {
 			t.Errorf("the source has the log up to %d of %d: %s", source.logEnd(), master.logEnd(), cause)
 		}
 
-		storetest.Must(t, os.Remove(filler))
+		disktest.Free(t, filler)
 		source.supplies(master)
 		time.Sleep(outage)
 		storetest.Must(t, storetest.Check(&master.get(5).Records()[0], topic, 0, 5))

@@ -1,12 +1,10 @@
 package main
 
 import (
-	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/testing/disktest"
-	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/node"
 )
 
@@ -25,7 +23,7 @@ func TestTrimSavesTheStatesOfAKilledNodeOnAFullDisk(t *testing.T) {
 		if got := lines[trimJSON](t, out)[0]; got.DeletedSegments < 5 {
 			t.Errorf("trim has not freed the disk: %+v", got)
 		}
-		storetest.Must(t, os.Remove(filler))
+		disktest.Free(t, filler)
 		withNode(t, dir, func(n *node.Node) { state.want(t, n, 7) })
 	})
 }

@@ -142,9 +142,10 @@ func copyLog(t *testing.T, slave, master *warmlog.Store) error {
 }
 
 // The trim record of the master lies beyond the place at which the slave has become full.
+//
+// The test is not parallel, because a child process of another one would keep the deleted segments until its exec.
 func TestFullSlaveDeletesExpiredSegmentsWithoutTheirTrimRecord(t *testing.T) {
 	long.Slow(t)
-	t.Parallel()
 	o, pass := expiringTopic(1 << 20)
 	master := storetest.Create(t, t.TempDir(), o)
 	o.Role = getmessage.Slave

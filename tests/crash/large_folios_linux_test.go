@@ -42,7 +42,7 @@ func TestSmallAppendsOnAFullDiskWithLargeFolios(t *testing.T) {
 		must(t, err)
 	}
 	storetest.Whole(t, s, "orders", 0, next)
-	must(t, os.Remove(filler))
+	disktest.Free(t, filler)
 	must(t, s.Close())
 	storetest.Whole(t, storetest.Create(t, dir, options), "orders", 0, next)
 }

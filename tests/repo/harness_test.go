@@ -21,6 +21,7 @@ var chanceCauses = []struct {
 	{regexp.MustCompile(`\.TotalAlloc\b`), "package allocs"},
 	{regexp.MustCompile(`\.Mallocs\b`), "package allocs"},
 	{regexp.MustCompile(`net\.Listen\("tcp", "[^"]*:0"\)`), "testport.Listen"},
+	{regexp.MustCompile(`os\.Remove\([\w.]*filler\)`), "disktest.Free"},
 }
 
 // withoutHarness need not use these helpers.

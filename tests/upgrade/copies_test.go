@@ -43,7 +43,7 @@ func promoteAndClose(t *testing.T, c nodeproc.Config) {
 // dials reports whether a connection reaches an address during a call. The kernel queues connections in order.
 func dials(t *testing.T, address string, call func()) bool {
 	t.Helper()
-	l, err := net.Listen("tcp", address)
+	l, err := net.Listen("tcp", testport.AwaitClosed(t, address))
 	storetest.Must(t, err)
 	defer l.Close()
 	call()

@@ -71,6 +71,7 @@ func TestCorruptRecordWaitsForASlaveOfTheLastRelease(t *testing.T) {
 	storetest.Must(t, master.Close()) // a node trusts the records that it has just written
 	dir := master.Store().Dir()
 	storetest.FlipInLog(t, dir, segment, storetest.InBody)
+	testport.AwaitClosed(t, o.Replication.Listen)
 	master, err = embedded.Open(ctx, dir, o)
 	storetest.Must(t, err)
 	defer master.Close()

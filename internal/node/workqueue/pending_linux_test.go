@@ -1,10 +1,10 @@
 package workqueue_test
 
 import (
-	"os"
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/node/workqueue"
+	"github.com/warmlog/warmlog/internal/testing/disktest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
@@ -16,7 +16,7 @@ func TestHoldersClaimAndAcknowledgeOnAFullDisk(t *testing.T) {
 	if !n.isUnsaved() {
 		t.Fatal("the disk is not full")
 	}
-	must(t, os.Remove(n.filler))
+	disktest.Free(t, n.filler)
 	waitfor.Equal(t, "unsaved progress", false, func() bool {
 		n.wantPending(claimed[0]) // each call tries to save
 		return n.isUnsaved()

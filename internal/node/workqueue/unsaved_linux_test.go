@@ -3,7 +3,6 @@ package workqueue_test
 import (
 	"context"
 	"errors"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
@@ -295,7 +294,7 @@ func TestSyncReportsProgressThatAFullDiskKeepsInMemory(t *testing.T) {
 	n := startCrowded(t, 3)
 	must(t, n.Ack(ctx, n.lease(2)...))
 	is(t, n.store.Sync(ctx), warmlog.ErrNoSpace)
-	must(t, os.Remove(n.filler))
+	disktest.Free(t, n.filler)
 	waitfor.Success(t, "Sync", func() error { return n.store.Sync(ctx) })
 	if left := n.crash().unfinished(); !slices.Equal(left, []int64{2}) {
 		t.Errorf("after a crash, the jobs %v are left", left)

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -58,6 +57,7 @@ func Bind(t testing.TB, dir string) string {
 // mount runs mount(8) with a new mount point as its last argument. what names the need of a skipped test.
 func mount(t testing.TB, what string, args ...string) string {
 	t.Helper()
+	awaitChildren(t) // opens the pipe before any file of this disk
 	dir := t.TempDir()
 	if out, err := exec.Command("mount", append(args, dir)...).CombinedOutput(); err != nil {
 		t.Skipf("needs permission to mount %s: %v: %s", what, err, out)
@@ -99,7 +99,7 @@ func Unmount(t testing.TB, dir string) {
 func unmount(dir string) error {
 	err := unix.Unmount(dir, 0)
 	for tries := 0; errors.Is(err, unix.EBUSY) && tries < 6000; tries++ {
-		time.Sleep(10 * time.Millisecond)
+		_, _ = unix.Poll(nil, 10) // milliseconds; time.Sleep takes no real time in a synctest bubble
 		err = unix.Unmount(dir, 0)
 	}
 	if err != nil {
@@ -122,6 +122,7 @@ func Run(t testing.TB, name string, args ...string) {
 // Beside a running store that will need its reserve, use storetest.FillDisk.
 func Fill(t testing.TB, dir string) string {
 	t.Helper()
+	awaitChildren(t)
 	path := filepath.Join(dir, "filler")
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if errors.Is(err, syscall.ENOSPC) { // a full XFS has no space for the file itself

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/testing/disktest"
@@ -39,6 +40,19 @@ func TestCutPowerKeepsSyncedFilesOnly(t *testing.T) {
 	}
 	if text, _ := os.ReadFile(lost); len(text) > 0 { // a periodic commit of the journal can save its name
 		t.Errorf("the file that was not synced has %q", text)
+	}
+}
+
+func TestUnmountInABubbleWaitsForAnotherProcess(t *testing.T) {
+	dir := disktest.Tmpfs.New(t, 1)
+	holder := exec.Command("sleep", "0.5")
+	holder.Dir = dir
+	if err := holder.Start(); err != nil {
+		t.Fatal(err)
+	}
+	synctest.Test(t, func(t *testing.T) { disktest.Unmount(t, dir) })
+	if err := holder.Wait(); err != nil {
+		t.Error(err)
 	}
 }
 

@@ -38,6 +38,7 @@ func (v *voters) open(ttl time.Duration) replication.Lease {
 
 func (v *voters) restart() {
 	for i, address := range v.addresses {
+		testport.AwaitClosed(v.t, address)
 		l, err := raftlease.Open(raftlease.Options{Voters: v.addresses, Listen: address, Dir: v.dirs[i]})
 		want(v.t, "Open of a voter", err, nil)
 		v.running = append(v.running, l)
