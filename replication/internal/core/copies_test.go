@@ -84,5 +84,8 @@ func TestCloseRecordsTheTermThatMayHaveBeenGranted(t *testing.T) {
 	check(t, "without an answer", unused(Acquired{Err: errTest}), Terms{1, 2})
 	check(t, "after a refusal", unused(Acquired{Err: ErrLeaseTaken}), Terms{})
 	check(t, "after another election", unused(Acquired{Err: errTest}, watched(3, 2, "b", "a b")), Terms{})
+	check(t, "after a welcome", unused(welcome("1m")), Terms{})
+	again := newAcquirer(t).step(Acquired{Err: errTest}, watched(3, 2, "", "a b")).wait(hesitation).miss("b")
+	check(t, "after a second request", again.step(Closed{}).disk.Unused, Terms{1, 3})
 	check(t, "after it has led", newLeader(t).step(Closed{}).disk.Unused, Terms{})
 }

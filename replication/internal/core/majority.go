@@ -90,7 +90,7 @@ func (c *Core) hearMajority(r *Report) {
 }
 
 func (c *Core) noteBound(m Member, isBound bool) {
-	if m.is(c.self()) || c.isBound(m) == isBound {
+	if c.isBound(m) == isBound {
 		return
 	}
 	l := c.lead

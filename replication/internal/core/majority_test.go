@@ -59,6 +59,21 @@ func TestLeaderShutsOutNoSlaveThatFollowsIt(t *testing.T) {
 
 	pair := leaderOver(t, Config{}, Policy{}, "b").connectAs(Aware, "b", 100)
 	check(t, "a pair is bound", pair.disk.Bound, false)
+	pair.wait(retryInterval).expect("")
+}
+
+// A slave saves the mark of its welcome before its first acknowledgement. Until then it can go back to release 0.7.
+func TestSlaveIsBoundFromItsFirstAcknowledgement(t *testing.T) {
+	r := newBoundLeader(t).step(Heard{reportAs(Aware, "b")})
+	check(t, "before it", r.connectAs(Bound, "b c", -1, 100).isBound(member("b")), false)
+	check(t, "after that of an empty log", r.connectAs(Bound, "b c", 0, 100).isBound(member("b")), true)
+}
+
+func TestLeaderRemembersOnlyItsMembersAndSlavesAsBound(t *testing.T) {
+	r := newBoundLeader(t).step(Heard{reportAs(Bound, "e")})
+	check(t, "after the report of another node", namesOf(r.lead.bound), "bc")
+	r.connectAs(Bound, "b c d", 100, 100, 0).connectAs(Bound, "b c e", 100, 100, 0)
+	check(t, "after a slave has replaced another one", namesOf(r.lead.bound), "bce")
 }
 
 func TestBoundLeaderRefusesRelease07(t *testing.T) {
@@ -75,6 +90,17 @@ func TestFollowerSavesTheMarkOfAReportOrWelcome(t *testing.T) {
 	check(t, "after a welcome", newMember(t, "a b m").step(w).disk.Bound, true)
 	check(t, "after a report", newMember(t, "a b m").step(Heard{reportAs(Bound, "b")}).Report().Majority, Bound)
 	check(t, "after another one", newMember(t, "a b m").step(Heard{reportAs(Aware, "b")}).Report().Majority, Aware)
+	b := reportOf("b", Follower, "1m")
+	b.Majority = Bound
+	r := newMember(t, "a b m").step(w).forget().step(Heard{b}).expect("")
+	check(t, "after a later welcome without it", r.step(welcome("1m")).disk.Bound, true)
+}
+
+// The simulator would otherwise try upgrades without a node that elects like release 0.7.
+func TestUnawareNodeNeedsNoSecondWitness(t *testing.T) {
+	r := newRig(t, Config{Elected: true, Acks: 1, Unaware: true}, slaveState())
+	r.step(watched(1, 1, "m", "a b m"), welcome("1m"), watched(2, 1, "", "a b m"))
+	check(t, "it stands", r.last["acquire"] != nil, true)
 }
 
 func TestSetShrinksOnlyWhenItsRestHasAllRecords(t *testing.T) {
@@ -85,6 +111,18 @@ func TestSetShrinksOnlyWhenItsRestHasAllRecords(t *testing.T) {
 	check(t, "a set is stored while only the leaving member has the end", r.last["store"], nil)
 	check(t, "the sets meanwhile", spares(r.quorum), "bc1b0")
 	r.forget().connectAs(Bound, "b", 200).expect("store ab")
+	check(t, "the sets while it is stored", spares(r.electedQuorum()), "bc1b0")
+}
+
+// The union of both sets has a spare member, but the smaller one has none.
+func TestSecondComparisonKeepsEachPossibleSet(t *testing.T) {
+	r := newBoundLeader(t).step(Heard{Report{Member: member("c"), Term: term("2a"), Leaving: true}})
+	r.connectAs(Bound, "b", 100)
+	check(t, "a set is being stored", r.last["store"] != nil, true)
+	r.retake(member("b"), "")
+	r.step().answer(reportAs(Bound, "b"), reportAs(Bound, "c"))
+	r.step(Copied{Address: "b"}, Copied{Address: "c"}).connectAs(Bound, "b c", 100, 100)
+	check(t, "the sets of the next epoch", spares(r.quorum), "bc1b0bc1")
 }
 
 func TestElectionNeedsOneMoreWitnessThanSpareMembers(t *testing.T) {
@@ -112,11 +150,25 @@ func TestElectionNeedsOneMoreWitnessThanSpareMembers(t *testing.T) {
 	}
 }
 
+// The set of a lease that has begun again may be older than the last term, and so may its epoch.
+func TestLastLeaderIsNoWitnessOfAnInheritedSet(t *testing.T) {
+	leader := reportOf("m", Follower, "1m")
+	leader.Led = term("1m")
+	r := newMember(t, "a b c d m").step(watched(2, 1, "", "a b c d m")).answer(leader)
+	check(t, "the evidence of another set", r.setEvidence(), Current)
+	r.attempt.inherited = true
+	check(t, "the evidence", r.setEvidence(), Doubtful)
+}
+
 // The other member first saves the term, which can take longer than a current member waits for needless answers.
 func TestCandidateKeepsTheLeaseForASlowWitness(t *testing.T) {
-	r := newMember(t, "a b m").step(watched(2, 1, "", "a b m")).answer(reportOf("b", Follower, "1m")).grant(2)
-	check(t, "the role without the answer", r.wait(deadAfter/2-1).role, Candidate)
-	check(t, "the role with it", r.answer(reportOf("b", Follower, "2a")).role, Leader)
+	waiting := func() *rig {
+		r := newMember(t, "a b m").step(watched(2, 1, "", "a b m")).answer(reportOf("b", Follower, "1m")).grant(2)
+		return r.wait(deadAfter/2 - 1)
+	}
+	check(t, "the role without the answer", waiting().role, Candidate)
+	check(t, "the role with it", waiting().answer(reportOf("b", Follower, "2a")).role, Leader)
+	check(t, "the role if it takes longer", waiting().wait(1).role, Follower)
 }
 
 func TestLeaderHasASuccessorOnlyWithEnoughWitnesses(t *testing.T) {
@@ -125,6 +177,30 @@ func TestLeaderHasASuccessorOnlyWithEnoughWitnesses(t *testing.T) {
 	check(t, "while one slave is a little behind", r.connect("b c", 200, 150).Status().LacksSuccessor, false)
 	check(t, "while the set has a dead member", r.connect("b", 200).Status().LacksSuccessor, true)
 	check(t, "once it has left", r.pass(deadAfter, "b").step(Stored{Epoch: 2}).Status().LacksSuccessor, false)
+}
+
+func TestConnectedMemberThatHasNotCaughtUpIsNoSuccessor(t *testing.T) {
+	r := newBoundLeader(t)
+	r.grow(200)
+	r.step().clock++
+	check(t, "after it has connected again", fmt.Sprint(r.connect("b c", 200, 150).lagging()), "[c]")
+
+	r = newBoundLeader(t)
+	r.clock += deadAfter // both are silent, so the set keeps them
+	check(t, "after DeadAfter", fmt.Sprint(r.step().lagging()), "[b c]")
+}
+
+func TestOnlyTheRefusalOfItsLostLeaderEndsThePromiseOfACandidate(t *testing.T) {
+	isVoid := func(r *rig, address string) bool {
+		return r.step(Answered{Address: address, Survey: r.survey, Err: ErrDown}).link.promise.void
+	}
+	standing := func() *rig { return newMember(t, "a b m").step(watched(2, 1, "", "a b m")) }
+	check(t, "after that of the leader", isVoid(standing(), "m"), true)
+	check(t, "after that of another node", isVoid(standing(), "b"), false)
+	linked := standing()
+	linked.log.Linked = true
+	check(t, "while it still follows", isVoid(linked, "m"), false)
+	check(t, "after its attempt has ended", isVoid(standing().step(watched(3, 1, "m", "a b m")), "m"), false)
 }
 
 func TestRefusedConnectionEndsThePromise(t *testing.T) {
