@@ -87,10 +87,10 @@ type Slave struct {
 type Link struct {
 	Name      string    `json:"name,omitempty"`    // of the master
 	Address   string    `json:"address,omitempty"` // of the other node
-	Connected bool      `json:"connected"`
-	State     string    `json:"state"` // a description in one line
-	Heard     time.Time `json:"heard"` // time of the last message from the other node
-	Bytes     int64     `json:"bytes"` // bytes of the log that were sent or received
+	Connected bool      `json:"connected"`         // the other node has answered, and the connection has not ended
+	State     string    `json:"state"`             // a description in one line
+	Heard     time.Time `json:"heard"`             // time of the last message from the other node
+	Bytes     int64     `json:"bytes"`             // bytes of the log that were sent or received
 }
 
 // Status returns the current state.

@@ -49,8 +49,8 @@ func (l *Log) MasterRecordsUsers() bool {
 	return isReadable && epoch == l.o.Replication.Epoch()
 }
 
-// MasterOmitsUsers reports whether the master of this slave is known to write no such records. Both results are false
-// until the announcement has arrived.
+// MasterOmitsUsers reports whether the master of this slave is known to write no such records. It is not just the
+// opposite of MasterRecordsUsers, because a slave knows neither until the master's announcement has arrived.
 func (l *Log) MasterOmitsUsers() bool {
 	hasArrived := l.o.CopiesTables || l.parts.Replication.Outdated(announcementDocument) == nil
 	_, isReadable := l.readAnnouncement()

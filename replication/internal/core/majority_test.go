@@ -101,6 +101,7 @@ func TestUnawareNodeNeedsNoSecondWitness(t *testing.T) {
 	r := newRig(t, Config{Elected: true, Acks: 1, Unaware: true}, slaveState())
 	r.step(watched(1, 1, "m", "a b m"), welcome("1m"), watched(2, 1, "", "a b m"))
 	check(t, "it stands", r.last["acquire"] != nil, true)
+	check(t, "its report", r.Report().Majority, Unaware)
 }
 
 func TestSetShrinksOnlyWhenItsRestHasAllRecords(t *testing.T) {
