@@ -113,6 +113,11 @@ func TestColdReadsGoToUsableSlaves(t *testing.T) {
 type relay struct {
 	to   *string
 	slow atomic.Bool
+
+	// If dropped is set, the master seems to hang after this number of answers on each connection. The relay calls
+	// dropped for each later answer.
+	answers int
+	dropped func()
 }
 
 // listen returns the address of the relay, as the option Master of a slave. It forwards until the test ends.
@@ -142,7 +147,7 @@ func (r *relay) listen(t testing.TB) func() string {
 }
 
 func (r *relay) pass(ctx context.Context, from, to net.Conn, down bool) {
-	for b := make([]byte, 32<<10); ; {
+	for b, count := make([]byte, 32<<10), 0; ; count++ {
 		room := b
 		if down && r.slow.Load() {
 			room = b[:1]
@@ -152,6 +157,11 @@ func (r *relay) pass(ctx context.Context, from, to net.Conn, down bool) {
 			}
 		}
 		n, err := from.Read(room)
+		hangs := down && r.dropped != nil && count >= r.answers
+		if hangs && err == nil {
+			r.dropped()
+			continue
+		}
 		if _, failed := to.Write(b[:n]); err != nil || failed != nil {
 			return
 		}

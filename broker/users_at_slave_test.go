@@ -1,8 +1,6 @@
 package broker_test
 
 import (
-	"io"
-	"net"
 	"sync"
 	"testing"
 
@@ -10,45 +8,9 @@ import (
 	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
-	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication"
 )
-
-// hangAfter returns an address at which a master seems to hang after a number of answers on each connection. The
-// channel is closed when the first answer is held back.
-func hangAfter(t *testing.T, master string, answers int) (address string, hangs <-chan struct{}) {
-	l, held := testport.Listen(t), make(chan struct{})
-	hold := sync.OnceFunc(func() { close(held) })
-	relay := func(slave net.Conn) {
-		defer slave.Close()
-		conn, err := net.Dial("tcp", master)
-		if err != nil { // the test has ended
-			return
-		}
-		go func() {
-			_, _ = io.Copy(conn, slave) // until the slave gives up
-			_ = conn.Close()
-		}()
-		answer := make([]byte, 4096)
-		for count := 0; ; count++ {
-			switch n, err := conn.Read(answer); {
-			case err != nil:
-				return
-			case count < answers:
-				_, _ = slave.Write(answer[:n]) // the slave may have given up
-			default:
-				hold()
-			}
-		}
-	}
-	go func() {
-		for slave, err := l.Accept(); err == nil; slave, err = l.Accept() {
-			go relay(slave)
-		}
-	}()
-	return l.Addr().String(), held
-}
 
 // A restarted slave does not know yet that its master records the users. A change of its own table would be reported
 // as done, although no other node has it.
@@ -62,8 +24,9 @@ func TestSlaveChangesNoUserWhileItsMasterHangs(t *testing.T) {
 		awaitVisible(t, m.running[1], m.running[0])
 		m.stop(1)
 
-		address, hangs := hangAfter(t, *m.ha.Load(), n)
-		m.ha.Store(&address)
+		hangs := make(chan struct{})
+		link := &relay{to: m.ha.Load(), answers: n, dropped: sync.OnceFunc(func() { close(hangs) })}
+		m.ha.Store(new(link.listen(t)()))
 		there := m.start(1, 1)
 		waitfor.Receive(t, "the connection of the slave", hangs)
 		wantCode(t, there.ask(remoting.DeleteUser, "", "username", "ann"), remoting.ServiceNotAvailable)

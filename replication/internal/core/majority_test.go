@@ -151,12 +151,12 @@ func TestElectionNeedsOneMoreWitnessThanSpareMembers(t *testing.T) {
 	}
 }
 
-// The set of a lease that has begun again may be older than the last term, and so may its epoch.
+// Voters that begin again may remember an old epoch. The leader of that epoch then need not be the last one.
 func TestLastLeaderIsNoWitnessOfAnInheritedSet(t *testing.T) {
 	leader := reportOf("m", Follower, "1m")
 	leader.Led = term("1m")
 	r := newMember(t, "a b c d m").step(watched(2, 1, "", "a b c d m")).answer(leader)
-	check(t, "the evidence of another set", r.setEvidence(), Current)
+	check(t, "the evidence if the set is not inherited", r.setEvidence(), Current)
 	r.attempt.inherited = true
 	check(t, "the evidence", r.setEvidence(), Doubtful)
 }
