@@ -248,14 +248,19 @@ func TestWorkerGetsNewerMessagesBesideManyWaitingQueues(t *testing.T) {
 		time.Sleep(absence)
 		var batch workqueue.Batch
 		defer batch.Release()
-		for i := range 5 {
+		// Only a call that finds nothing looks at all queues. It learns from the first one that the source is silent.
+		began := time.Now()
+		storetest.Must(t, workers.Take(1, &batch))
+		if took := time.Since(began); len(batch.Leases) > 0 || took >= 2*remote.Patience {
+			t.Fatalf("the first call gets %v after %v", batch.Leases, took)
+		}
+		for range 5 {
 			began := time.Now()
 			_, err := master.Append(t.Context(), &message.Message{Topic: topic, QueueID: queues})
 			storetest.Must(t, err)
 			waitfor.Call(t, "the message", func(ctx context.Context) error { return workers.Pull(ctx, 1, &batch) })
 			storetest.Must(t, workers.Ack(t.Context(), batch.Leases...))
-			// The first round learns that the source does not answer.
-			if took := time.Since(began); batch.Leases[0].QueueID != queues || i > 0 && took > remote.Patience {
+			if took := time.Since(began); batch.Leases[0].QueueID != queues || took > remote.Patience {
 				t.Fatalf("the worker gets %v after %v", batch.Leases, took)
 			}
 		}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
-	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -309,10 +308,8 @@ func versionOf(st *journal.State) version { return version{st, st.Version()} }
 // time, the call takes nothing from the queue.
 func (t *taking) locate(ctx context.Context, p plan) (more bool, err error) {
 	g := t.g
-	inTime, cancel := context.WithTimeout(ctx, remote.Patience)
-	defer cancel()
-	brief := parts.Of(g.store).History.Brief()
-	first, err := brief.First(inTime, t.req.Topic, t.req.QueueID, 0, history.Fetchable, history.Wait)
+	hasty := parts.Of(g.store).History.Hasty()
+	first, err := hasty.First(ctx, t.req.Topic, t.req.QueueID, 0, history.Fetchable, history.Wait)
 	if errors.Is(err, sources.ErrAbsent) {
 		return false, ctx.Err()
 	} else if err != nil {

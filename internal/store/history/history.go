@@ -56,6 +56,15 @@ func (h *History) Brief() *History {
 	return &brief
 }
 
+// Hasty returns a History for callers that have other queues to read. Its searches fail with [sources.ErrAbsent] after
+// one wait in vain, which is short once a source has stalled. A deadline of the context would not do: the cache learns
+// of a stall only from a wait that runs to its end.
+func (h *History) Hasty() *History {
+	hasty := *h
+	hasty.patience = time.Nanosecond
+	return &hasty
+}
+
 // isOutOfPatience reports whether a wait for some nodes that has begun at a time must fail.
 func (h *History) isOutOfPatience(began time.Time, nodes []sources.Older) bool {
 	isAbsent := func(o sources.Older) bool { return o.IsSource && !o.IsConnected }
