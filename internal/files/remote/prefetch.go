@@ -20,11 +20,11 @@ const prefetchTime = time.Second
 // that repeats it does not spin.
 func (c *Cache) Prefetch(ctx context.Context, w *Want) *Run {
 	floor, g, ok := c.store.Floor(ctx, w.Topic, w.QueueID)
-	if !ok || ctx.Err() != nil {
+	if !ok {
 		return nil
 	}
 	isExpired, began, answers := w.Physical == Expired, time.Now(), c.answers.Load()
-	switch run := c.enterEarly(w, floor, g); {
+	switch run := c.enterEarly(ctx, w, floor, g); {
 	case run == nil:
 	case !await(ctx, run, prefetchTime):
 		if isExpired && ctx.Err() == nil {
@@ -41,10 +41,14 @@ func (c *Cache) Prefetch(ctx context.Context, w *Want) *Run {
 	return nil
 }
 
-// enterEarly is [Cache.enter] for a prefetch. It returns nil if the run has no room, or if the reader has gone past it.
-func (c *Cache) enterEarly(w *Want, floor int64, g *generation.Generation) *Run {
+// enterEarly is [Cache.enter] for a prefetch. It returns nil if the run has no room, if the reader has gone past it, or
+// if ctx has ended.
+func (c *Cache) enterEarly(ctx context.Context, w *Want, floor int64, g *generation.Generation) *Run {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if ctx.Err() != nil { // Abandon ends a sweep under the lock, so no request of that sweep can begin after it
+		return nil
+	}
 	run := c.find(w, floor, g)
 	if run == nil {
 		r := c.readers[w.Name]
