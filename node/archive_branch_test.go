@@ -2,10 +2,12 @@ package node_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -119,6 +121,73 @@ func TestEmptySlaveOfACopyIsACopy(t *testing.T) {
 		p.failOver()
 		if p.master.writesBranch() != branch || strings.Contains(p.master.causeOf(warmlog.ArchiveForked), "not own") {
 			t.Errorf("after the next fail-over: %v", p.master.Store().Stats().Conditions)
+		}
+	})
+}
+
+// returnToOldBackup gives the master a backup of itself, whose messages have left the archive since.
+func (p *archivedPair) returnToOldBackup() {
+	backup := p.master.backup()
+	storetest.Must(p.t, p.master.DeleteTopic(p.t.Context(), topic))
+	time.Sleep(4 * shortGrace)
+	p.master.close()
+	p.slave.close()
+	p.master.dir, p.slave.dir = backup, p.t.TempDir()
+}
+
+// loseLastUploads archives more segments than one root adds, and puts the bucket back to the time before them.
+func (p *archivedPair) loseLastUploads() {
+	dir, earlier := p.master.bucket().Dir, p.t.TempDir()
+	storetest.Must(p.t, os.CopyFS(earlier, os.DirFS(dir)))
+	p.master.fill("later", 4*filled)
+	p.master.writesBranch()
+	p.master.close()
+	p.slave.close()
+	storetest.Must(p.t, errors.Join(os.RemoveAll(dir), os.CopyFS(dir, os.DirFS(earlier))))
+}
+
+// untilFirstRoot is the fault of a bucket that takes no more messages once it has got a root.
+func untilFirstRoot() buckettest.Fault {
+	var hasRoot atomic.Bool
+	return func(_ context.Context, m buckettest.Method, key string) error {
+		switch {
+		case m != buckettest.Put:
+		case strings.HasPrefix(key, "catalog/roots/"):
+			hasRoot.Store(true)
+		case strings.HasPrefix(key, "data/") && hasRoot.Load():
+			return buckettest.ErrDown
+		}
+		return nil
+	}
+}
+
+// The slave gets the master's last head when it connects. The next head ends earlier than that one.
+func TestSlaveKeepsTheSegmentsThatItsMasterUploadsAgain(t *testing.T) {
+	bubble.Each(t, map[string]func(*archivedPair){
+		"old backup":   (*archivedPair).returnToOldBackup,
+		"lost uploads": (*archivedPair).loseLastUploads,
+	}, func(t *testing.T, mishap func(*archivedPair)) {
+		p := fillArchived(t, withoutLimits, graceful(shortGrace))
+		p.master.writesBranch()
+		mishap(p)
+		p.master.bucket().Set(buckettest.Down)
+		p.slave.open().follows(p.master.open())
+		archived := func() int64 { return p.master.Store().Stats().Archive.End }
+		before := archived()
+		p.master.bucket().Set(untilFirstRoot())
+		waitfor.True(t, "a head that ends earlier", func() bool { return archived() < before-2*smallSegment })
+		p.slave.follows(p.master)
+		time.Sleep(exchange)
+
+		storetest.Must(t, p.slave.Store().SetRetention(warmlog.Retention{MaxBytes: smallSegment}))
+		p.slave.retains()
+		if begin := p.slave.Store().Stats().Min; begin > archived() {
+			t.Errorf("the log of the slave begins at %d, and the archive ends at %d", begin, archived())
+		}
+		p.master.bucket().Set(nil)
+		p.master.writesBranch()
+		if p.slave.retains(); p.slave.Store().Stats().Min < before-2*smallSegment {
+			t.Errorf("the slave keeps archived segments: %v", p.slave.Store().Stats().Conditions)
 		}
 	})
 }

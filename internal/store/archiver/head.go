@@ -257,13 +257,16 @@ func (a *Archiver) write(k kept) error {
 // Offer returns the head for [Archiver.Adopt] at a node that copies this log, and for the retention of this one. A full
 // slave cannot store the record that would let it free its disk, so the head may be that of an unconfirmed record. Its
 // objects have only confirmed messages all the same.
+//
+// A later record ends an offer even if it ends earlier: the master then uploads the rest of the log again.
 func (a *Archiver) Offer() archived.Head {
 	head, term := a.Head(), a.options.Host.Term()
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	isSame := a.heads.recorded == nil || a.heads.offered.Log == head.Log
-	if a.heads.offeredIn == term && isSame && a.heads.offered.End > head.End {
-		return a.heads.offered
+	offered, recorded := a.heads.offered, a.heads.recorded
+	isLatest := recorded == nil || offered.Log == head.Log && offered.Root.Commit >= recorded.Root.Commit
+	if a.heads.offeredIn == term && isLatest && offered.End > head.End {
+		return offered
 	}
 	return head
 }

@@ -16,12 +16,14 @@ func (a *Archiver) Coverage(ctx context.Context) retention.Coverage {
 	o := &a.options
 	err := a.reader.CatchUp(ctx)
 	c := retention.Coverage{IsUsed: a.IsUsed() || err != nil, MaxAge: o.MaxAge, MayLose: o.DeleteUnarchived}
+	// Both can shorten the head, until the next record. They are read first, so that no earlier head counts in full.
+	r, isPending := a.loaded.Load(), a.pendingOrigin().Branch != 0
 	if head := a.Offer(); err == nil {
 		c.Start, c.End = max(head.Start, a.freedBelow(wholeArchive)), head.End
-		if r := a.loaded.Load(); r != nil && r.IsOf(head) { // the bucket may lack the last uploads
+		if r != nil && r.IsOf(head) { // the bucket may lack the last uploads
 			c.End = r.End
 		}
-		if a.pendingOrigin().Branch != 0 { // its first root may need the log: see lacksLocalMessages
+		if isPending { // its first root may need the log: see lacksLocalMessages
 			c.End = min(c.End, o.Log.Min())
 		}
 		// Without a bucket the store cannot serve archived messages, so it keeps those that it still has.
