@@ -258,7 +258,7 @@ func (a *Archiver) write(k kept) error {
 // slave cannot store the record that would let it free its disk, so the head may be that of an unconfirmed record. Its
 // objects have only confirmed messages all the same.
 //
-// A later record ends an offer even if it ends earlier: the master then uploads the rest of the log again.
+// The record of a later root replaces the offer even if its End is lower, because the master uploads the rest again.
 func (a *Archiver) Offer() archived.Head {
 	head, term := a.Head(), a.options.Host.Term()
 	a.mu.Lock()

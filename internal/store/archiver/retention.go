@@ -16,7 +16,7 @@ func (a *Archiver) Coverage(ctx context.Context) retention.Coverage {
 	o := &a.options
 	err := a.reader.CatchUp(ctx)
 	c := retention.Coverage{IsUsed: a.IsUsed() || err != nil, MaxAge: o.MaxAge, MayLose: o.DeleteUnarchived}
-	// Both can shorten the head, until the next record. They are read first, so that no earlier head counts in full.
+	// These two can lower the End of the head. The next record resets them, so they must be read before the head.
 	r, isPending := a.loaded.Load(), a.pendingOrigin().Branch != 0
 	if head := a.Offer(); err == nil {
 		c.Start, c.End = max(head.Start, a.freedBelow(wholeArchive)), head.End
