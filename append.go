@@ -118,6 +118,8 @@ type PutOptions struct {
 	// adapter whose handlers acknowledge. They then get the disk space that a Commit would give them, so that the
 	// consumer can drain a full disk. Input moves no group, and is ignored beside a Commit.
 	Input *Input
+
+	forwarded
 }
 
 // Put appends messages one after the other, and returns their places once all are durable and enough replicas have
@@ -329,7 +331,7 @@ func (s *Store) checkBatchKey(ms []*message.Message) error {
 func (s *Store) tryPut(ctx context.Context, o putCall, key *batchKey, ms []*message.Message) ([]Appended, error) {
 	b := batches.Get().(*appendBatch)
 	defer b.giveBack()
-	b.key, b.async = key, o.async
+	b.key, b.async, b.call = key, o.async, parts.CallOf(o.forwarded)
 	if o.async == nil {
 		ctx, b.ended = s.admitContext(ctx)
 	}

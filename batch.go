@@ -32,6 +32,7 @@ type appendBatch struct {
 // admission selects the limits that apply to an append.
 type admission struct {
 	class     work.Class
+	call      work.Call        // that a node has forwarded, or the zero value
 	submitted bool             // by inner.Submit
 	commit    *message.Message // the record of PutOptions.Commit, or nil
 	inherited inheritedKeys    // of the results of that commit; nil until they have duplicates

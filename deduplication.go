@@ -242,13 +242,8 @@ func (k *batchKey) places(replicas int) []Appended {
 // readOriginals reads the messages from the record with a key to the end of its batch, visible or not. They end before
 // the record of a commit, and before a message with another key. It needs no body, so that may be corrupt.
 func (s *Store) readOriginals(ctx context.Context, holder dedup.Place) (all []original, err error) {
-	if err := s.appender.Publish(); err != nil { // saves the sync in a Written store
+	if err := s.writeUpTo(ctx, holder.End()); err != nil { // the written log of a master ends with a whole batch
 		return nil, err
-	}
-	if s.appender.Written() < holder.End() { // Written never lies within a batch of a master
-		if err := s.appender.Commit(ctx, holder.End()); err != nil {
-			return nil, err
-		}
 	}
 	add := func(v *message.View, physical int64) error {
 		if err := s.records.VerifyHeader(v); err != nil {
@@ -258,10 +253,8 @@ func (s *Store) readOriginals(ctx context.Context, holder dedup.Place) (all []or
 		if len(all) > 0 && (isOwnRecord || v.UniqueKey() != nil) {
 			return errEndOfBatch
 		}
-		place := Appended{
-			QueueOffset: v.QueueOffset(), PhysicalOffset: physical, Size: v.Size(), StoreTimestamp: v.StoreTimestamp(),
-			QueueID: v.QueueID(), Duplicate: true,
-		}
+		place := placeOf(v, physical)
+		place.Duplicate = true
 		all = append(all, original{place, string(v.Topic()), v.Queued()})
 		if !v.BatchContinues() {
 			return errEndOfBatch

@@ -86,7 +86,7 @@ func (s *Store) deleteQueues(ctx context.Context, what scope) error {
 	if err != nil {
 		return fmt.Errorf("delete %s: %w", what, err)
 	}
-	x, err := s.submitDeletion(ctx, what, s.term(), nil)
+	x, err := s.submitDeletion(ctx, what, work.Deletion{Term: s.term()})
 	if err != nil {
 		return err
 	}
@@ -97,7 +97,7 @@ func (s *Store) deleteQueues(ctx context.Context, what scope) error {
 func (s inner) SubmitDeletion(
 	ctx context.Context, d work.Deletion,
 ) (end int64, wait func(context.Context) error, err error) {
-	x, err := s.submitDeletion(ctx, scope{topic: d.Topic, isTopic: true}, d.Term, d.With)
+	x, err := s.submitDeletion(ctx, scope{topic: d.Topic, isTopic: true}, d)
 	if err != nil {
 		return 0, nil, err
 	}
@@ -105,9 +105,7 @@ func (s inner) SubmitDeletion(
 }
 
 // submitDeletion appends the records that delete a topic or queue, in one batch after some others.
-func (s *Store) submitDeletion(
-	ctx context.Context, what scope, term int64, with []*message.Message,
-) (*submittedDeletion, error) {
+func (s *Store) submitDeletion(ctx context.Context, what scope, d work.Deletion) (*submittedDeletion, error) {
 	if s.readOnly {
 		return nil, ErrReadOnly
 	}
@@ -118,16 +116,16 @@ func (s *Store) submitDeletion(
 	if err := s.refresh(ctx); err != nil { // a slave knows only the queues that it has dispatched
 		return nil, err
 	}
-	x := &submittedDeletion{s: s, what: what, term: term}
+	x := &submittedDeletion{s: s, what: what, term: d.Term, call: d.Call}
 	submit := func() error {
-		ids, err := s.queuesToDelete(what, hasWork || len(with) > 0)
+		ids, err := s.queuesToDelete(what, hasWork || len(d.With) > 0)
 		if err != nil {
 			return s.explained(err) // Close does not wait for this step
 		}
 		if len(s.usedQueues(what)) == 0 && !hasWork {
 			ids = nil
 		}
-		return x.append(ctx, ids, with)
+		return x.append(ctx, ids, d.With)
 	}
 	err := s.work.Delete(submit)
 	for errors.Is(err, ErrBusy) && s.appender.Commit(ctx, s.appender.End()) == nil { // it would sync the log anyway
@@ -195,6 +193,7 @@ type submittedDeletion struct {
 	s       *Store
 	what    scope
 	term    int64
+	call    work.Call
 	written submitted
 	list    []Deletion // set by claim
 
@@ -213,6 +212,7 @@ func (x *submittedDeletion) append(ctx context.Context, ids []int32, with []*mes
 			batch[len(batch)-1].Flag = trim.FlagFrees
 		}
 		if i == len(batches)-1 {
+			a.class.Call = x.call
 			batch = slices.Concat(with, batch)
 		}
 		if _, x.written, err = s.submitInTerm(ctx, a, x.term, batch); err != nil {

@@ -310,7 +310,7 @@ func (s *Store) submitInTerm(
 	b := batches.Get().(*appendBatch)
 	defer b.giveBack()
 	b.admission = a
-	b.submitted = true
+	b.submitted, b.call = true, a.class.Call
 	err = s.whileEntered(func() error {
 		if err := s.checkTerm(term); err != nil {
 			return err

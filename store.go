@@ -440,7 +440,7 @@ func (s *Store) offerParts() {
 	fetcher := history.NewFetcher(s.view)
 	s.fetched.SetSource(fetcher)
 	s.access = parts.NewAccess(parts.Parts{
-		Appends: s.inner(), Reads: s.inner(), Follower: s.inner(),
+		Appends: s.inner(), Calls: s.inner(), Reads: s.inner(), Follower: s.inner(),
 		Paths: s.paths, Queues: s.view, States: s.states, Log: s.log, Appender: s.appender, Reader: s.reader,
 		Disk: s.cache.Disk(), Files: s.cache, Health: s.health, Repair: s.openRepairer(),
 		Retention: s.retention, Work: s.work, Reserve: s.reserve, Threshold: s.threshold,

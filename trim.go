@@ -46,13 +46,18 @@ import (
 // has no such queue, and [ErrRole] at a slave. After an error of the wait the trim can still take effect. It is safe to
 // repeat.
 func (s *Store) Trim(ctx context.Context, topic string, id int32, below int64) error {
-	if err := s.trim(ctx, topic, id, below); err != nil {
+	return s.inner().TrimFor(ctx, work.Call{}, topic, id, below)
+}
+
+// TrimFor implements [parts.Calls].
+func (s inner) TrimFor(ctx context.Context, call work.Call, topic string, id int32, below int64) error {
+	if err := s.trim(ctx, call, topic, id, below); err != nil {
 		return fmt.Errorf("trim %.300s/%d below %d: %w", topic, id, below, s.explained(err))
 	}
 	return nil
 }
 
-func (s *Store) trim(ctx context.Context, topic string, id int32, below int64) error {
+func (s *Store) trim(ctx context.Context, call work.Call, topic string, id int32, below int64) error {
 	term := s.term()
 	switch {
 	case s.readOnly:
@@ -98,7 +103,7 @@ func (s *Store) trim(ctx context.Context, topic string, id int32, below int64) e
 			return err
 		}
 	}
-	written, err := s.appendPoints(ctx, work.Class{}, term, trim.ByUser, wantedTrim{point, below})
+	written, err := s.appendPoints(ctx, work.Class{Call: call}, term, trim.ByUser, wantedTrim{point, below})
 	if errors.Is(err, ErrNoSpace) {
 		return s.adviseTrim(ctx, point, first, below, err)
 	}

@@ -244,7 +244,8 @@ func minRecordSize(m *message.Message) int {
 		size += headers.Size(m.Headers)
 	}
 	for _, p := range m.Properties {
-		if p.Name != headers.Property && p.Name != message.PropCRC { // the record may omit them
+		mayBeOmitted := p.Name == headers.Property || p.Name == message.PropCRC || p.Name == framing.PropCall
+		if !mayBeOmitted {
 			size += len(p.Name) + len(p.Value) + 1
 		}
 	}
@@ -306,6 +307,11 @@ func (s *Store) encode(ctx context.Context, b *appendBatch, m *message.Message, 
 	}
 	from := len(b.buf)
 	b.buf = message.AppendRecord(b.buf, &given, s.options.StoreHost, withCRC)
+	if b.call.Session != 0 && withCRC {
+		if err := b.markCall(from); err != nil {
+			return err
+		}
+	}
 	if size := int64(len(b.buf) - from); size+framing.BlankSize > s.log.SegmentSize() {
 		return fmt.Errorf("%w: record has %d bytes, segments have %d", ErrInvalid, size, s.log.SegmentSize())
 	}

@@ -6,12 +6,20 @@ import (
 	"github.com/warmlog/warmlog/internal/files/memo"
 	"github.com/warmlog/warmlog/internal/files/readahead"
 	"github.com/warmlog/warmlog/internal/files/remote"
+	"github.com/warmlog/warmlog/message"
 )
 
 // Mark is the place of a reader after its last Store.Pull, by which the next one notices that the queue was deleted or
 // truncated since. The zero value is no place. Callers only copy it with its request: its content is the store's, and
 // can change in any release.
 type Mark = memo.Mark
+
+func init() {
+	memo.SetRecords = func(batch interface{ Records() []message.View }, records []message.View) {
+		b := batch.(*Batch)
+		b.records, b.released = records, false
+	}
+}
 
 // Memo is what a store remembers in a batch from one pull to the next: the [Mark] of each reader, and which of several
 // queues has the next turn. Callers leave it alone: its content is the store's, and can change in any release.

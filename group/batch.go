@@ -66,6 +66,9 @@ func (r *Request) inner() workqueue.Request {
 // Pull is like [Group.Take], but waits until it has at least one message. Waiting calls are served in the order of
 // their arrival, and a message wakes only one of them.
 func (g *Group) Pull(ctx context.Context, max int, b *Batch) error {
+	if g.remote != nil && b != nil {
+		return g.remote.Pull(ctx, max, (*workqueue.Batch)(b))
+	}
 	defer g.inner.LogSkipped((*workqueue.Batch)(b))
 	return g.inner.Pull(ctx, max, (*workqueue.Batch)(b))
 }
@@ -73,6 +76,9 @@ func (g *Group) Pull(ctx context.Context, max int, b *Batch) error {
 // Take is [Group.TakeFrom] for up to max messages of Options.Topics, whose queues take turns. Those on disk are read
 // in the order of the log. Idle and blocked queues do not add to its cost, except in the first call at a master.
 func (g *Group) Take(max int, b *Batch) error {
+	if g.remote != nil && b != nil {
+		return g.remote.Take(max, (*workqueue.Batch)(b))
+	}
 	defer g.inner.LogSkipped((*workqueue.Batch)(b))
 	return g.inner.Take(max, (*workqueue.Batch)(b))
 }

@@ -20,7 +20,8 @@
 //
 // The state is in the log, so it survives crashes, retention and fail-over. At a slave, methods fail with
 // [warmlog.ErrRole]. With the store of package node, that error is a *node.NotMasterError, which has the address of the
-// master.
+// master. At a node with Options.Forward, Pull, Take, Ack, Extend and Forward go to the master instead, and Batch.Lost
+// then also counts the corrupt messages. node.Node.Work is a whole loop for workers at any node.
 //
 // Takes do not wait for replicas. Extend, Claim, Ack and AckOffsets wait up to a second. While too few slaves are in
 // sync, or one is silent, they succeed without them, and a fail-over may repeat their messages. Slaves copy this

@@ -2,8 +2,11 @@ package group
 
 import (
 	"errors"
+	"slices"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/node/calls"
+	"github.com/warmlog/warmlog/internal/node/jobs"
 	"github.com/warmlog/warmlog/internal/node/workqueue"
 	"github.com/warmlog/warmlog/schedule"
 )
@@ -25,7 +28,7 @@ type Options struct {
 	Backoff []time.Duration
 	// DeadLetterTopic gets dead letters in queue 0, with their topic in the property RETRY_TOPIC. The default is
 	// "%DLQ%" followed by the group's name. That property can be missing if the message's own properties leave no room
-	// for it.
+	// for it. So can those with its place, its attempts and its last error: see node.DeadLetter.
 	DeadLetterTopic string
 	// MaxPending limits the unacknowledged messages of a queue. At the limit, only those are taken, and
 	// Batch.IsAtLimit is set. Each takes about 100 bytes of memory. 0: 65,536.
@@ -39,7 +42,11 @@ const (
 )
 
 // Group is a consumer group. Its methods may be called concurrently.
-type Group struct{ inner *workqueue.Group }
+type Group struct {
+	inner *workqueue.Group
+	// remote is nil unless the store is that of a node with Options.Forward.
+	remote *jobs.Worker
+}
 
 // Open returns the group with a name. The group needs no Close. Groups with the same name share their state. From now
 // on, retention counts the group in Options.Topics.
@@ -54,5 +61,10 @@ func Open(s *schedule.Scheduler, name string, o Options) (*Group, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Group{inner}, nil
+	g := &Group{inner: inner}
+	if client := calls.Forwarder(s.Store()); client != nil {
+		o.Topics, o.Backoff = slices.Clone(o.Topics), slices.Clone(o.Backoff)
+		g.remote = &jobs.Worker{Client: client, Group: jobs.Group{Name: name, Options: workqueue.Options(o)}}
+	}
+	return g, nil
 }

@@ -40,6 +40,9 @@ func ParseLease(handle string) (Lease, error) { return workqueue.ParseLease(hand
 // If the store refuses a shared record for another reason than a full disk, such as a change of the role, each of its
 // calls returns the error, and none takes effect.
 func (g *Group) Ack(ctx context.Context, leases ...Lease) error {
+	if g.remote != nil {
+		return g.remote.Ack(ctx, leases...)
+	}
 	return g.inner.Ack(ctx, leases...)
 }
 
@@ -54,6 +57,9 @@ func (g *Group) AckOffsets(ctx context.Context, topic string, queueID int32, off
 //
 // On a full disk it can fail with [warmlog.ErrNoSpace], and then changes nothing.
 func (g *Group) Extend(ctx context.Context, l Lease, d time.Duration) (Lease, error) {
+	if g.remote != nil {
+		return g.remote.Extend(ctx, l, d)
+	}
 	return g.inner.Extend(ctx, l, d)
 }
 
@@ -66,5 +72,11 @@ func (g *Group) Extend(ctx context.Context, l Lease, d time.Duration) (Lease, er
 //
 // The same holds for dead letters. One that finds no space is tried again after Options.AckWait.
 func (g *Group) Forward(ctx context.Context, l Lease, m *message.Message) error {
+	if g.remote != nil && m == nil {
+		return g.remote.Ack(ctx, l)
+	}
+	if g.remote != nil {
+		return g.remote.Finish(ctx, l, m)
+	}
 	return g.inner.Forward(ctx, l, m)
 }

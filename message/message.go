@@ -66,7 +66,8 @@ type Message struct {
 	UniqueKey string
 	// Properties are stored in this order, after Keys, Tags and UniqueKey. A store does not act on those of RocketMQ's
 	// broker, such as DELAY: package schedule delays messages. [PropCRC] is left out, because each record has its own
-	// checksum. So you can copy all properties of a record.
+	// checksum. So is __CALL#, which names the forwarded call that has written a record. You can thus copy all
+	// properties of a record.
 	Properties []Property
 
 	Flag int32 // of the application
@@ -154,9 +155,10 @@ func AppendRecord(dst []byte, m *Message, storeHost netip.AddrPort, withCRC bool
 	return dst
 }
 
-// omits reports whether a property was copied from another record, and this one has its own: the checksum, or headers.
+// omits reports whether a property was copied from another record, and this one has its own: the checksum, the name of
+// a forwarded call, or headers.
 func (m *Message) omits(p Property) bool {
-	return p.Name == PropCRC || len(m.Headers) > 0 && p.Name == headers.Property
+	return p.Name == PropCRC || p.Name == framing.PropCall || len(m.Headers) > 0 && p.Name == headers.Property
 }
 
 // Stamp completes a record of [AppendRecord], which had the same withCRC.

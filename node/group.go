@@ -3,7 +3,9 @@ package node
 import (
 	"context"
 	"fmt"
+	"time"
 
+	"github.com/warmlog/warmlog/internal/node/calls"
 	"github.com/warmlog/warmlog/internal/node/workgroups"
 )
 
@@ -11,7 +13,8 @@ import (
 // Retention no longer keeps messages for it. Stop its consumers first.
 //
 // Any node deletes offsets. If the group has state of package group, only the master deletes that, and only while its
-// scheduler is open. Otherwise DeleteGroup deletes the offsets and fails, at a slave with a [*NotMasterError].
+// scheduler is open. Otherwise DeleteGroup deletes the offsets and fails, at a slave with a [*NotMasterError]. With
+// [Options].Forward any node deletes both, and waits up to 10 s for a master.
 func (n *Node) DeleteGroup(group string) error {
 	if err := checkGroup(group); err != nil {
 		return err
@@ -21,8 +24,20 @@ func (n *Node) DeleteGroup(group string) error {
 	if err := n.offsets.SaveUnlessFull(); err != nil {
 		return err
 	}
-	if err := workgroups.Delete(context.Background(), n.store, group); err != nil {
+	if err := n.deleteWorkers(group); err != nil {
 		return fmt.Errorf("delete the state of package group for %q: %w", group, err)
 	}
 	return nil
+}
+
+// maxGroupDeletion limits a forwarded deletion, because DeleteGroup has no context.
+const maxGroupDeletion = 10 * time.Second
+
+func (n *Node) deleteWorkers(group string) error {
+	if !n.calls.Forwards {
+		return workgroups.Delete(context.Background(), n.store, group)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), maxGroupDeletion)
+	defer cancel()
+	return n.calls.Do(ctx, calls.DeleteGroup, new(name(group)), nil)
 }

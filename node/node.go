@@ -2,13 +2,17 @@ package node
 
 import (
 	"context"
+	"errors"
+	"sync"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/tables"
+	"github.com/warmlog/warmlog/internal/node/calls"
 	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/internal/node/lifecycle"
 	"github.com/warmlog/warmlog/internal/node/offsets"
+	"github.com/warmlog/warmlog/internal/node/owner"
 	"github.com/warmlog/warmlog/internal/node/router"
 	"github.com/warmlog/warmlog/internal/node/workgroups"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -28,6 +32,11 @@ type Node struct {
 	self    Member
 	resets  wake.Point // wakes the long polls of groups that were reset
 	workers workgroups.Lister
+	calls   *calls.Node
+	standby standby
+
+	closeOnce  func() error
+	closeOwner func() error // closes what package cluster has opened for the node
 }
 
 // Open opens the store in a directory, creates it if necessary, loads the offsets and starts replication. ctx limits
@@ -36,7 +45,8 @@ type Node struct {
 // The node serves pulls when Open returns. A master accepts messages at once, unless it must first compare its log with
 // other nodes, win an election or get slaves. [Node.Ready] waits for all of that.
 func Open(ctx context.Context, dir string, o Options) (*Node, error) {
-	n := &Node{}
+	n := &Node{closeOwner: owner.CloseOf(o.owned)}
+	n.closeOnce = sync.OnceValue(n.close)
 	l, err := lifecycle.Open(ctx, dir, n.lifecycleOptions(o))
 	if err != nil {
 		return nil, err
@@ -50,8 +60,15 @@ func Open(ctx context.Context, dir string, o Options) (*Node, error) {
 	n.router.SetView(router.View{
 		Router: n.router, Replication: n.replication, Topics: n.catalog.Table, Workers: &n.workers,
 	})
+	n.startCalls(o.Forward)
 	parts.Of(n.store).Node = forStore{n}
 	n.offsets.CountReads()
+	if o.Forward {
+		if err := n.openStandby(); err != nil {
+			return nil, errors.Join(err, n.Close())
+		}
+	}
+	parts.Of(n.store).Replication.TakeCalls(parts.Callees{Master: n.calls.Server.Serve, Operator: n.serveOperator})
 	return n, nil
 }
 
@@ -97,5 +114,19 @@ func (n *Node) Replication() *replication.Node { return n.replication }
 // With a lease, a master that no slave could replace first waits for one that is catching up. That takes up to 4 of
 // those 5 s, in which the node works as before.
 //
+// With Options.Forward, Close first waits up to 5 s for the answers to calls of PutAsync.
+//
 // Save files of your own in the store's directory before Close: afterwards another process can have its lock.
-func (n *Node) Close() error { return n.lifecycle.Close() }
+func (n *Node) Close() error {
+	if n.calls.InCallback() || parts.Of(n.store).InCallback() {
+		go func() { _ = n.closeOnce() }() // a later Close returns the error
+		return parts.ErrCloseInCallback
+	}
+	return n.closeOnce()
+}
+
+func (n *Node) close() error {
+	n.calls.Close()
+	err := n.lifecycle.Close()
+	return errors.Join(err, n.standby.close(), n.closeOwner())
+}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/node/owner"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -19,6 +20,17 @@ type Options struct {
 	// NoSlaveRead keeps consumers at the master, and refuses their pulls while this node is a slave. A master with it
 	// fetches nothing, and no master fetches a backlog from a slave with it.
 	NoSlaveRead bool
+
+	// Forward lets any node take appends, trims, timers, changes of topics and the calls of workers. A slave passes them
+	// to the master instead of returning a [*NotMasterError]. Package cluster sets it.
+	//
+	// Each such call, also one at the master, waits through a fail-over and while slaves are missing, until its context
+	// ends. It takes effect exactly once, unless its error is [ErrUnknownOutcome]. The calls of [Node.Store] are not
+	// forwarded, and neither are those of package group that do not say so.
+	//
+	// A forwarded message gets the property __CALL#, which takes up to 51 bytes. The master must be a node of this
+	// package, and later than release 0.7. It needs no Forward itself.
+	Forward bool
 
 	// Store configures the store. The node sets Role. Retention.Readers is extended by the groups with offsets, so
 	// Retention.KeepUnread keeps their unread messages.
@@ -48,4 +60,9 @@ type Options struct {
 	// Logger receives messages for the operator, and is the default of Store.Logger and Replication.Logger. By default
 	// nothing is logged. The handler runs in the background: see warmlog.Options.Logger.
 	Logger *slog.Logger
+
+	owned
 }
+
+// owned hides what package cluster adds to the options.
+type owned = owner.Access

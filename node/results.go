@@ -1,11 +1,10 @@
 package node
 
 import (
-	"bytes"
-	"runtime"
 	"sync"
 	"sync/atomic"
 
+	"github.com/warmlog/warmlog/internal/base/tasks"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -23,7 +22,7 @@ type Results struct {
 // messages. Each such call takes microseconds, and one from another goroutine goes unnoticed, so set the option.
 func (r *Results) Add(ms ...*message.Message) {
 	if atomic.LoadInt32(&r.inTurn) == 0 && len(ms) > 0 {
-		if l, ok := loops.Load(goroutineID()); ok {
+		if l, ok := loops.Load(tasks.GoroutineID()); ok {
 			r = l.(*consumeLoop).results()
 		}
 	}
@@ -64,7 +63,7 @@ var loops sync.Map
 
 // register adds a loop to loops, until the returned function is called. A loop can run within the function of another.
 func (l *consumeLoop) register() (unregister func()) {
-	id := goroutineID()
+	id := tasks.GoroutineID()
 	outer, isNested := loops.Swap(id, l)
 	return func() {
 		if isNested {
@@ -73,11 +72,4 @@ func (l *consumeLoop) register() (unregister func()) {
 			loops.Delete(id)
 		}
 	}
-}
-
-// goroutineID returns the beginning of the caller's stack trace, such as "goroutine 7".
-func goroutineID() string {
-	var trace [64]byte
-	id, _, _ := bytes.Cut(trace[:runtime.Stack(trace[:], false)], []byte(" ["))
-	return string(id)
 }

@@ -113,7 +113,14 @@ func (f forStore) RefuseAsSlave() error {
 // At the deadline of ctx, the error wraps context.DeadlineExceeded, and says what the node has waited for.
 //
 // For the role alone, read [Node.Status] or set Options.RoleChanged. Replication().Ready waits for the role.
-func (n *Node) Ready(ctx context.Context) error { return n.lifecycle.AwaitAppends(ctx) }
+//
+// With [Options].Forward no call needs Ready, and it is the same as [Node.Sync]: it returns at a slave, too.
+func (n *Node) Ready(ctx context.Context) error {
+	if n.calls.Forwards {
+		return n.Sync(ctx)
+	}
+	return n.lifecycle.AwaitAppends(ctx)
+}
 
 // Promote makes a slave the master. It does not wait for the slaves that appends need: [Node.Ready] does. Without force
 // it does nothing at a master. The former master becomes a slave as soon as it reaches a node that knows of the

@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/node/calls"
 	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/trim"
@@ -67,9 +68,9 @@ const Forever time.Duration = math.MaxInt64
 
 var (
 	// ErrTopicExists is returned by [Node.CreateTopic] for a topic that was created before, or has had a message.
-	ErrTopicExists = errors.New("the topic exists")
+	ErrTopicExists = calls.Carry("topic-exists", errors.New("the topic exists"))
 	// ErrUnknownTopic is returned for a topic that was not created, and has had no message since its last deletion.
-	ErrUnknownTopic = errors.New("unknown topic")
+	ErrUnknownTopic = calls.Carry("unknown-topic", errors.New("unknown topic"))
 )
 
 const (
@@ -124,15 +125,25 @@ func topicOf(t catalog.Topic) Topic {
 // The catalogue has room for 96 MiB as JSON, or about 300,000 topics with little metadata. Beyond that the error is
 // warmlog.ErrNoSpace.
 func (n *Node) CreateTopic(ctx context.Context, t Topic) error {
-	if err := t.check(0); err != nil {
+	if err := cmp.Or(t.check(0), checkTopicName(t.Name)); err != nil {
 		return err
 	}
-	return n.changeTopic(ctx, t.Name, func(stored *Topic, exists bool) error {
+	if n.calls.Forwards {
+		return n.forwardAndShow(ctx, calls.ChangeTopic, &topicChange{after: topicValue(t)})
+	}
+	return n.changeTopic(ctx, work.Call{}, t.Name, creating(t))
+}
+
+// topicFunc changes a topic, or refuses to.
+type topicFunc func(t *Topic, exists bool) error
+
+func creating(t Topic) topicFunc {
+	return func(stored *Topic, exists bool) error {
 		if *stored = t; exists {
 			return fmt.Errorf("create topic %q: %w", t.Name, ErrTopicExists)
 		}
-		return nil
-	})
+		return t.check(0)
+	}
 }
 
 // ChangeTopic calls change with the description of a topic, and stores the result as [Node.CreateTopic] does. If change
@@ -140,12 +151,19 @@ func (n *Node) CreateTopic(ctx context.Context, t Topic) error {
 // topic.
 //
 // No other change or deletion of the topic comes in between, so change must not wait for one. It cannot rename the
-// topic.
+// topic. With [Options].Forward, change is called again if another change has come first.
 func (n *Node) ChangeTopic(ctx context.Context, name string, change func(*Topic) error) error {
 	if change == nil {
 		return invalidError("the function change is nil")
 	}
-	return n.changeTopic(ctx, name, func(t *Topic, exists bool) error {
+	if n.calls.Forwards && checkTopicName(name) == nil {
+		return n.forwardChange(ctx, name, changing(name, change))
+	}
+	return n.changeTopic(ctx, work.Call{}, name, changing(name, change))
+}
+
+func changing(name string, change func(*Topic) error) topicFunc {
+	return func(t *Topic, exists bool) error {
 		if !exists {
 			return fmt.Errorf("change topic %q: %w", name, ErrUnknownTopic)
 		}
@@ -157,15 +175,15 @@ func (n *Node) ChangeTopic(ctx context.Context, name string, change func(*Topic)
 			return invalidError(fmt.Sprintf("Topic.Name is %.300q, must stay %q", t.Name, name))
 		}
 		return t.check(formerQueues)
-	})
+	}
 }
 
-func (n *Node) changeTopic(ctx context.Context, name string, change func(t *Topic, exists bool) error) error {
+func (n *Node) changeTopic(ctx context.Context, call work.Call, name string, change topicFunc) error {
 	if err := cmp.Or(checkTopicName(name), n.lifecycle.CheckOpen()); err != nil {
 		return err
 	}
 	var refusal error
-	isWritten, err := n.catalog.Change(ctx, name, func(stored *catalog.Topic, exists bool) error {
+	isWritten, err := n.catalog.Change(ctx, call, name, func(stored *catalog.Topic, exists bool) error {
 		t := topicOf(*stored)
 		refusal = change(&t, exists)
 		stored.IsBound = stored.IsBound || t.Queues != stored.Queues // both are 0 if CreateTopic has got no number
@@ -212,7 +230,7 @@ func (n *Node) Topics(ctx context.Context) ([]Topic, error) {
 
 // DeleteTopic deletes a topic with its messages and the offsets of its groups, at all nodes. New messages get offsets
 // starting at 0, and running consumers of those groups are moved there. An unknown topic is no error. A slave returns a
-// [*NotMasterError].
+// [*NotMasterError], unless it has [Options].Forward.
 //
 // It is one step in the log, which is confirmed like a message: see [warmlog.Store.DeleteTopic]. That call leaves the
 // entry in the catalogue, so use it to empty a topic that keeps its queues, metadata and limits.
@@ -220,6 +238,13 @@ func (n *Node) DeleteTopic(ctx context.Context, topic string) error {
 	if err := checkQueue(topic, 0); err != nil {
 		return err
 	}
+	if n.calls.Forwards {
+		return n.forwardAndShow(ctx, calls.DeleteTopic, new(name(topic)))
+	}
+	return n.deleteTopic(ctx, work.Call{}, topic)
+}
+
+func (n *Node) deleteTopic(ctx context.Context, call work.Call, topic string) error {
 	if !n.router.Leads() {
 		return n.explainRefusal(warmlog.ErrRole, false)
 	}
@@ -230,7 +255,7 @@ func (n *Node) DeleteTopic(ctx context.Context, topic string) error {
 	finish := n.offsets.PrepareDeletion(ctx, topic, parts.Of(n.store).Queues.IDs(topic))
 	var wait func(context.Context) error
 	err = n.catalog.Delete(ctx, topic, func(d work.Deletion) (err error) {
-		d.With = append(d.With, n.offsets.RecordOfDeletion(topic, ""))
+		d.With, d.Call = append(d.With, n.offsets.RecordOfDeletion(topic, "")), call
 		_, wait, err = parts.Of(n.store).SubmitDeletion(ctx, d)
 		return err
 	})

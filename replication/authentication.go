@@ -116,13 +116,13 @@ func (n *Node) authenticate(l *link) (nonce []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, form := range n.o.secrets() {
+	for i, form := range n.o.secrets() {
 		first, second, err := secret.MAC(l.conn, form, got[:nonceSize], ours)
 		if err != nil {
 			return nil, err
 		}
 		if hmac.Equal(got[nonceSize:], first) {
-			l.in.max = maxHello
+			l.in.max, l.secretForm = maxHello, i
 			return ours, l.sendProof(second)
 		}
 	}

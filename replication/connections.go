@@ -1,11 +1,12 @@
 package replication
 
 import (
-	"crypto/tls"
 	"net"
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/warmlog/warmlog/internal/node/secret"
 )
 
 // group is how much is known about the client of an accepted connection.
@@ -15,7 +16,11 @@ const (
 	unidentified group = iota
 	ofRocketMQ         // a slave with RocketMQ's protocol: any client can claim to be one
 	ofWarmlog          // a node that has sent a valid hello
+	ofCallers          // a node that forwards calls, or the tool: see calls.go
 )
+
+// streamsPerLink is the limit of ofCallers, as a multiple of the others. A node has up to two such connections.
+const streamsPerLink = 4
 
 // connections limits the accepted connections. Each group has its own limit, so that connections of one group cannot
 // keep clients of another group out.
@@ -23,7 +28,7 @@ type connections struct {
 	max int // of each group
 
 	mu   sync.Mutex
-	open [3][]accepted // by group, the oldest first
+	open [ofCallers + 1][]accepted // by group, the oldest first
 }
 
 type accepted struct {
@@ -46,12 +51,14 @@ func (c *connections) crowded() bool {
 // move adds a connection to a group and removes it from its former one. If the group is full, its oldest connection is
 // closed; nodes that have sent a valid hello are not closed for others. It reports whether the connection can continue.
 func (c *connections) move(conn net.Conn, to group) bool {
-	if secure, ok := conn.(*tls.Conn); ok {
-		conn = secure.NetConn()
-	}
+	conn = secret.WithoutTLS(conn)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	full := len(c.open[to]) >= c.max
+	limit := c.max
+	if to == ofCallers {
+		limit *= streamsPerLink
+	}
+	full := len(c.open[to]) >= limit
 	if full && to == ofWarmlog {
 		return false
 	}
@@ -67,7 +74,7 @@ func (c *connections) move(conn net.Conn, to group) bool {
 func (c *connections) remove(conn net.Conn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.removeLocked(conn)
+	c.removeLocked(secret.WithoutTLS(conn))
 }
 
 func (c *connections) removeLocked(conn net.Conn) {

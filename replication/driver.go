@@ -67,6 +67,8 @@ func (d *driver) init(n *Node) {
 	}
 	if o.Lease == nil {
 		config.Replicas = slices.Clone(o.Replicas)
+	} else if o.Init {
+		config.Peers = slices.Clone(o.Replicas)
 	}
 	_, config.LeaseDropsAddresses = o.Lease.(VotingLease)
 	d.core = core.New(config, *n.state.get())
@@ -213,6 +215,9 @@ func (d *driver) observe() {
 		Full: n.o.Lease != nil && n.log.Health.Refusal() != nil, Failed: ends.Failed,
 		Buffered: n.log.Appender.End() > ends.Written,
 		Linked:   p.placed.Load() && !p.gone.Load(), Promised: core.Time(n.promised.Load()), Slaves: slaves,
+	}
+	if n.o.Init && d.core.LacksSet() {
+		d.seen.Neighbours = n.neighbours()
 	}
 }
 

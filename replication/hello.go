@@ -15,6 +15,8 @@ const (
 	toFollow   purpose = ""         // to be a slave
 	toComplete purpose = "complete" // a master that starts, or a slave that is promoted: the messages that it lacks
 	toSupply   purpose = "supply"   // a slave: to answer the fetches of its master
+	toCall     purpose = "call"     // any node: to forward calls to its master
+	toOperate  purpose = "operate"  // the tool
 )
 
 // want narrows toComplete.

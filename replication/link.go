@@ -24,7 +24,7 @@ type link struct {
 	dead time.Duration  // how long the other node may be silent
 	work sync.WaitGroup // goroutines that end with the connection
 
-	secretForm int       // index of the form of the secret that a connecting node offers
+	secretForm int       // index of the form of the secret that this node offers, or has accepted
 	isFull     bool      // as the hello of a connecting slave has said
 	supplies   *supplies // of a slave that connects to follow; else nil
 

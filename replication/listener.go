@@ -2,15 +2,14 @@ package replication
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/node/certs"
 	"github.com/warmlog/warmlog/internal/node/exposure"
+	"github.com/warmlog/warmlog/internal/node/secret"
 )
 
 // listen opens the replication port, unless that would admit other machines without credentials.
@@ -50,8 +49,9 @@ func (n *Node) accept() {
 		}
 		n.connections.move(conn, unidentified)
 		n.done.Go(func() {
-			defer conn.Close()
-			defer context.AfterFunc(n.ctx, func() { _ = conn.Close() })()
+			plain := secret.WithoutTLS(conn)
+			defer plain.Close()
+			defer context.AfterFunc(n.ctx, func() { _ = plain.Close() })()
 			err := n.serve(n.ctx, conn)
 			if errors.Is(err, errWire) {
 				n.counters.broken.Add(1)
@@ -97,7 +97,7 @@ func (n *Node) serve(ctx context.Context, conn net.Conn) (err error) {
 		return fmt.Errorf("%w: "+format, append([]any{errRefused}, args...)...)
 	}
 	if n.o.TLS != nil {
-		secure := tls.Server(conn, certs.Current(n.o.TLS))
+		secure := secret.ServerTLS(conn, n.o.TLS)
 		if err := secure.HandshakeContext(ctx); err != nil {
 			return reject("TLS handshake: %w", err)
 		}

@@ -147,7 +147,9 @@ func (m *master) openLog(ctx context.Context) error {
 func (m *master) close() {
 	m.serves.Store(false)
 	m.open.Store(false)
-	m.waiters.Load().close()
+	ws := m.waiters.Load()
+	ws.lastHistory.CompareAndSwap(nil, new(m.n.newestEpochs()))
+	ws.close()
 	m.closed.Changed()
 	m.n.changed.Changed()
 }
@@ -227,11 +229,21 @@ func (m *master) held(ctx context.Context, ws *waiters, end int64) (int, error) 
 	case err == nil:
 		return max(count, m.acksAt(end)), nil // slaves that have confirmed it may have disconnected since
 	case errors.Is(err, commitlog.ErrFailed):
-		return 0, fmt.Errorf("flush up to %d: %w", end, err)
+		return 0, m.unconfirmed(ws, end, fmt.Errorf("flush up to %d: %w", end, err))
 	case errors.Is(err, context.DeadlineExceeded):
 		m.n.counters.late.Add(1)
 	}
-	return count, fmt.Errorf("%w: log up to %d, by %d of %d: %w", ErrNotHeld, end, count, m.acks(), err)
+	err = fmt.Errorf("%w: log up to %d, by %d of %d: %w", ErrNotHeld, end, count, m.acks(), err)
+	return count, m.unconfirmed(ws, end, err)
+}
+
+// unconfirmed adds the epoch of a record to the error of its wait.
+func (m *master) unconfirmed(ws *waiters, end int64, err error) error {
+	history := m.n.newestEpochs()
+	if last := ws.lastHistory.Load(); last != nil { // the node may have those of another master by now
+		history = *last
+	}
+	return &parts.UnconfirmedError{Epoch: history.At(end - 1), End: end, Err: err}
 }
 
 // awaitCopies is parts.Replication.AwaitCopies.

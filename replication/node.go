@@ -46,6 +46,7 @@ type Node struct {
 	oldPeers  oldPeers
 	documents documents
 	repairs   *repairs
+	callees   atomic.Pointer[parts.Callees] // nil: the port takes no calls
 
 	faults *fault.List
 	losses losses
@@ -128,9 +129,7 @@ func start(store *warmlog.Store, o Options) (*Node, error) {
 		}
 	}
 	n.warnOfLoopback(append([]string{o.Address}, o.Replicas...)...)
-	if lease, ok := o.Lease.(VotingLease); ok {
-		n.warnOfLoopback(lease.Attach(o.Name)...)
-	}
+	n.attachLease()
 	n.driver.init(n)
 	n.master.attach()
 	if err := n.driver.start(); err != nil {

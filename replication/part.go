@@ -7,6 +7,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/files/remote"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/sources"
 )
 
@@ -68,6 +69,12 @@ func (p part) WaitSuperseded(ctx context.Context) error {
 func (p part) WarnOfLoopback(addresses ...string) { p.n.warnOfLoopback(addresses...) }
 
 func (p part) ServesRocketMQ() bool { return p.n.o.servesRocketMQ() }
+
+func (p part) TakeCalls(c parts.Callees) { p.n.callees.Store(&c) }
+
+func (p part) CallMaster(ctx context.Context, use parts.StreamFunc) (context.Context, error) {
+	return p.n.callMaster(ctx, use)
+}
 
 func (p part) BeginStop(ctx context.Context) time.Duration { return p.n.beginStop(ctx) }
 

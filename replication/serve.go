@@ -60,6 +60,9 @@ func (n *Node) serveWarmlog(l *link) error {
 	if them.Purpose == toSupply {
 		return n.serveSupplier(l, &them)
 	}
+	if them.Purpose == toCall || them.Purpose == toOperate {
+		return n.serveCaller(l, &them)
+	}
 	l.caller = them.Name
 	if err := n.check(&them); err != nil {
 		return n.refuse(l, err)

@@ -1,5 +1,7 @@
 package replication
 
+import "strings"
+
 // VotingLease is a [Lease] whose voters run beside the nodes, as those of package raftlease do. Only a node calls the
 // further methods, and none of them waits. A node dials each address that such a lease names, so voters whose state is
 // a copy must not return the addresses in it.
@@ -21,6 +23,8 @@ type Voter struct {
 	Address string
 	// Node is the name of the node beside it. It is empty for an arbiter, and for a voter that has never answered.
 	Node string
+	// NodeAddress is the Options.Address of that node, if the voter has reported it.
+	NodeAddress string
 	// Arbiter is set if it has reported that it has no node.
 	Arbiter bool
 	// Votes is set for a full member, Leads for the leader of the voters, and Answers if this process reaches it.
@@ -33,4 +37,27 @@ func (n *Node) Voters() []Voter {
 		return lease.KnownVoters()
 	}
 	return nil
+}
+
+// advertiser is a [VotingLease] that can tell the other voters where its node is.
+type advertiser interface{ Advertise(address string) }
+
+// attachLease tells the voters of this node. A first leader then knows that it has to ask this one for its log.
+func (n *Node) attachLease() {
+	if lease, ok := n.o.Lease.(advertiser); ok && !strings.HasPrefix(n.advertised(), ":") {
+		lease.Advertise(n.advertised())
+	}
+	if lease, ok := n.o.Lease.(VotingLease); ok {
+		n.warnOfLoopback(lease.Attach(n.o.Name)...)
+	}
+}
+
+// neighbours returns the addresses of the other nodes that the voters have reported.
+func (n *Node) neighbours() (addresses []string) {
+	for _, v := range n.Voters() {
+		if v.NodeAddress != "" && v.Node != n.o.Name {
+			addresses = append(addresses, v.NodeAddress)
+		}
+	}
+	return addresses
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/files/positions"
 )
 
 // waiters are the appends that wait for slaves, from the time when a master accepts messages until it stops. The log is
@@ -25,6 +26,8 @@ type waiters struct {
 	spare sync.Pool // of *waiter
 	// unreplaced is a time at which no other master had begun: see question.go. It is stored with master.mu held.
 	unreplaced atomic.Int64
+	// lastHistory has the epochs with which the master has stopped. It is nil until then.
+	lastHistory atomic.Pointer[positions.History]
 
 	landed chan struct{} // signalled when upTo has risen
 	lag    average       // from the sync of a group to its confirmation; added to with mu held

@@ -41,6 +41,8 @@ const (
 	kindReadHead // from the slave: JSON of readHead
 	kindReadPart // from the slave: the next bytes of the records of that answer
 
+	kindStream // from either end of the connection of a caller: the next bytes; see calls.go
+
 	kindEnd // follows the last kind
 )
 

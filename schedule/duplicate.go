@@ -15,11 +15,7 @@ import (
 func (s *Scheduler) awaitOriginal(
 	ctx context.Context, d *parts.Duplicate, unconfirmed error,
 ) (ID, warmlog.Appended, error) {
-	p := d.Original
-	stored := warmlog.Appended{
-		QueueOffset: p.QueueOffset, PhysicalOffset: p.Physical, Size: p.Size, StoreTimestamp: p.Time,
-		QueueID: p.Queue, Duplicate: true,
-	}
+	stored := warmlog.Appended(d.Place())
 	if unconfirmed != nil {
 		return 0, stored, unconfirmed
 	}
@@ -27,13 +23,19 @@ func (s *Scheduler) awaitOriginal(
 	if stored.Replicas, err = d.Wait(ctx); err != nil {
 		return 0, stored, err
 	}
-	v, _, err := s.store.Record(p.Physical, nil)
+	id, err := s.idAt(stored.PhysicalOffset)
+	return id, stored, err
+}
+
+// idAt returns the ID of the waiting message at a physical offset. It is 0 if the record is gone, or is no timer.
+func (s *Scheduler) idAt(physical int64) (ID, error) {
+	v, _, err := s.store.Record(physical, nil)
 	if errors.Is(err, warmlog.ErrGone) {
-		return 0, stored, nil
+		return 0, nil
 	}
 	if err != nil {
-		return 0, stored, err
+		return 0, err
 	}
 	id, _ := strconv.ParseInt(string(v.Property(journal.PropSource)), 10, 64) // 0 without the property
-	return ID(id), stored, nil
+	return ID(id), nil
 }

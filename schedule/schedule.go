@@ -17,6 +17,9 @@
 // methods fail with [warmlog.ErrRole]. With the store of package node, that error is a *node.NotMasterError, which has
 // the address of the master.
 //
+// At a node with Options.Forward, At, Append, Cancel and Message go to the master instead. Such a node delivers timers
+// also while you have opened no scheduler there.
+//
 // An idle scheduler has no goroutine. The state is in [warmlog.JournalTopic], which a broker must close to its clients.
 //
 // # Retention
@@ -80,6 +83,7 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/headers"
+	"github.com/warmlog/warmlog/internal/node/calls"
 	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
@@ -88,9 +92,9 @@ import (
 
 var (
 	// ErrNotWaiting: the message was delivered or cancelled, or the ID is unknown.
-	ErrNotWaiting = errors.New("the message is not waiting")
+	ErrNotWaiting = calls.Carry("not-waiting", errors.New("the message is not waiting"))
 	// ErrFull: Options.MaxWaiting is reached. Nothing was written.
-	ErrFull = errors.New("too many waiting messages")
+	ErrFull = calls.Carry("too-many-timers", errors.New("too many waiting messages"))
 )
 
 // Options configure a scheduler. The zero value of each field selects its default.
@@ -105,7 +109,12 @@ type Options struct {
 	// Logger receives messages for the operator in the background: see warmlog.Options.Logger. By default nothing is
 	// logged.
 	Logger *slog.Logger
+
+	standby
 }
+
+// standby hides the mark of the scheduler that a node opens for itself.
+type standby = parts.StandbyAccess
 
 // ID identifies a waiting message on all nodes, also after restarts. It is positive, and not secret.
 type ID int64
@@ -115,9 +124,12 @@ type Scheduler struct {
 	store   *warmlog.Store
 	journal *journal.Journal
 	o       Options
-	ctx     context.Context // ends with Close
-	stop    context.CancelFunc
-	queued  atomic.Bool // a run is about to begin
+	// forwarder is nil unless the store is that of a node with Options.Forward.
+	forwarder *calls.Client
+
+	ctx    context.Context // ends with Close
+	stop   context.CancelFunc
+	queued atomic.Bool // a run is about to begin
 	// lacksSpace is set if a delivery of the last run has found no disk space.
 	lacksSpace atomic.Bool
 	flushLog   func() // waits for the lines of o.Logger
@@ -146,9 +158,13 @@ func Open(store *warmlog.Store, o Options) (*Scheduler, error) {
 		return nil, fmt.Errorf("open scheduler: MaxDelay %v, MaxWaiting %d and Levels.Delays %v must not be negative", o.MaxDelay, o.MaxWaiting, o.Levels.Delays)
 	}
 	o.MaxDelay, o.MaxWaiting = cmp.Or(o.MaxDelay, 366*24*time.Hour), cmp.Or(o.MaxWaiting, 1_000_000)
-	s := &Scheduler{store: store, o: o}
+	s := &Scheduler{store: store, o: o, forwarder: calls.Forwarder(store)}
 	s.o.Logger, s.flushLog = parts.Of(store).LogLines.Join(o.Logger)
-	if err := s.openJournal(); err != nil {
+	open := s.openJournal
+	if node := parts.Of(store).Node; node != nil && !parts.IsStandby(o.standby) {
+		open = func() error { return node.ReplaceStandby(s.openJournal) }
+	}
+	if err := open(); err != nil {
 		s.flushLog()
 		return nil, fmt.Errorf("open scheduler: %w", err)
 	}
@@ -167,6 +183,9 @@ func (s *Scheduler) openJournal() (err error) {
 	s.journal, err = journal.Open(s.store, s.o.Logger)
 	if err == nil {
 		s.ctx, s.stop = context.WithCancel(context.Background())
+	}
+	if node := calls.Find(s.store); node != nil && err == nil {
+		s.serveCalls(node.Server)
 	}
 	return err
 }
@@ -225,24 +244,43 @@ func (s *Scheduler) At(ctx context.Context, m *message.Message, at time.Time) (I
 
 // Append is like [Scheduler.At], and also returns the place at which the message begins to wait.
 func (s *Scheduler) Append(ctx context.Context, m *message.Message, at time.Time) (id ID, stored warmlog.Appended, err error) {
+	if err := s.check(m, at); err != nil {
+		return 0, stored, err
+	}
+	if s.forwarder != nil {
+		answer, err := s.forward(ctx, calls.AddTimer, timer{message: m, due: at.UnixMilli()})
+		return answer.id, answer.stored, err
+	}
+	return s.add(ctx, work.Call{}, m, at)
+}
+
+// check returns an error if a message cannot wait until a time.
+func (s *Scheduler) check(m *message.Message, at time.Time) error {
 	now := s.store.Now()
 	switch {
 	case m == nil:
-		return 0, stored, fmt.Errorf("%w: it is nil", warmlog.ErrInvalid)
+		return fmt.Errorf("%w: it is nil", warmlog.ErrInvalid)
 	case m.Topic == warmlog.JournalTopic || m.SysFlag&message.SysFlagPrepared != 0:
 		const format = "%w: cannot schedule for Topic %.300s with SysFlag %#x"
-		return 0, stored, fmt.Errorf(format, warmlog.ErrInvalid, m.Topic, m.SysFlag)
+		return fmt.Errorf(format, warmlog.ErrInvalid, m.Topic, m.SysFlag)
 	case at.Sub(now) > s.o.MaxDelay:
-		return 0, stored, fmt.Errorf("%w: delay is %v, Options.MaxDelay %v", warmlog.ErrInvalid, at.Sub(now), s.o.MaxDelay)
+		return fmt.Errorf("%w: delay is %v, Options.MaxDelay %v", warmlog.ErrInvalid, at.Sub(now), s.o.MaxDelay)
 	}
 	if err := m.Validate(false); err != nil {
-		return 0, stored, err
+		return err
 	}
 	size := len(m.Body) + len(m.Topic) + len(m.Tags) + len(m.Keys) + len(m.UniqueKey)
 	size += work.PropertyBytes(&message.Message{Headers: m.Headers, Properties: m.Properties})
 	if limit := s.store.SegmentSize() - segmentReserve; int64(size) > limit {
-		return 0, stored, fmt.Errorf("%w: it has %d bytes, segments allow %d", warmlog.ErrInvalid, size, limit)
+		return fmt.Errorf("%w: it has %d bytes, segments allow %d", warmlog.ErrInvalid, size, limit)
 	}
+	return nil
+}
+
+// add stores a checked message, for a forwarded call or for none.
+func (s *Scheduler) add(
+	ctx context.Context, call work.Call, m *message.Message, at time.Time,
+) (id ID, stored warmlog.Appended, err error) {
 	first := false
 	var duplicate *parts.Duplicate
 	err = s.journal.Commit(ctx, work.Class{}, func(st *journal.State) error {
@@ -258,7 +296,7 @@ func (s *Scheduler) Append(ctx context.Context, m *message.Message, at time.Time
 		redirect(&waiting, warmlog.JournalTopic, journal.BodyQueue)
 		setProperty(&waiting, journal.PropSource, strconv.FormatInt(row.ID, 10))
 		attach := journal.Change{Op: journal.Attach, Key: timers, Row: row}
-		if err := st.Write(ctx, work.Class{}, &waiting, attach); err != nil {
+		if err := st.Write(ctx, work.Class{Call: call}, &waiting, attach); err != nil {
 			return err
 		}
 		head, _ := st.Table(timers).First()
@@ -276,18 +314,34 @@ func (s *Scheduler) Append(ctx context.Context, m *message.Message, at time.Time
 
 // Cancel deletes a waiting message, or fails with [ErrNotWaiting]. It returns when that has the store's durability.
 func (s *Scheduler) Cancel(ctx context.Context, id ID) error {
+	if s.forwarder != nil {
+		_, err := s.forward(ctx, calls.CancelTimer, timer{id: id})
+		return err
+	}
+	return s.cancel(ctx, work.Call{}, id)
+}
+
+func (s *Scheduler) cancel(ctx context.Context, call work.Call, id ID) error {
 	return s.journal.Commit(ctx, work.Class{}, func(st *journal.State) error {
 		if _, ok := st.Table(timers).Get(int64(id)); !ok {
 			return fmt.Errorf("cancel %d: %w", id, ErrNotWaiting)
 		}
 		deletion := journal.Change{Op: journal.Delete, Key: timers, Row: journal.Row{ID: int64(id)}}
-		return st.Write(ctx, work.Class{}, nil, deletion)
+		return st.Write(ctx, work.Class{Call: call}, nil, deletion)
 	})
 }
 
 // Message returns a waiting message, or fails with [ErrNotWaiting]. A broker uses it to check that a client may cancel the
 // message.
 func (s *Scheduler) Message(ctx context.Context, id ID) (m *message.Message, err error) {
+	if s.forwarder != nil {
+		answer, err := s.forward(ctx, calls.ReadTimer, timer{id: id})
+		return answer.message, err
+	}
+	return s.read(ctx, id)
+}
+
+func (s *Scheduler) read(ctx context.Context, id ID) (m *message.Message, err error) {
 	err = s.journal.Do(ctx, work.Class{}, func(st *journal.State) error {
 		if row, ok := st.Table(timers).Get(int64(id)); ok {
 			v, err := st.Attached(row)

@@ -102,10 +102,11 @@ type card struct {
 	Revision int64    `json:"revision,omitempty"`
 	Members  members  `json:"members,omitempty"`
 
-	// Node is the name of the node in its process, which is empty at an arbiter.
-	Node string        `json:"node"`
-	TTL  time.Duration `json:"ttl,omitempty"` // of its options
-	Last progress      `json:"last,omitzero"` // the last entry of its log
+	// Node is the name of the node in its process, which is empty at an arbiter. Release 0.7 sends no NodeAddress.
+	Node        string        `json:"node"`
+	NodeAddress string        `json:"nodeAddress,omitempty"`
+	TTL         time.Duration `json:"ttl,omitempty"` // of its options
+	Last        progress      `json:"last,omitzero"` // the last entry of its log
 	// Holds is the epoch of the present term, if its process holds that.
 	Holds int64 `json:"holds,omitempty"`
 	// Misses are the members to which it cannot connect.

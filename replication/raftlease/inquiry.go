@@ -64,6 +64,13 @@ func (l *Lease) Attach(node string) (addresses []string) {
 	return slices.Clone(l.o.Voters)
 }
 
+// Advertise tells the other voters where the node of this process is. Only that node calls it.
+func (l *Lease) Advertise(address string) {
+	if v := l.voter; v != nil {
+		v.nodeAddress.Store(&address)
+	}
+}
+
 // KnownVoters implements [replication.VotingLease].
 func (l *Lease) KnownVoters() (all []replication.Voter) {
 	seen := l.book.look()
@@ -71,7 +78,7 @@ func (l *Lease) KnownVoters() (all []replication.Voter) {
 		one := replication.Voter{Address: v.Address, Votes: v.Votes, Leads: v.Leads, Answers: v.Answers}
 		for _, s := range seen { // a silent voter keeps its last card
 			if s.card != nil && string(s.card.ID) == v.ID {
-				one.Node, one.Arbiter = s.card.Node, s.card.Node == ""
+				one.Node, one.NodeAddress, one.Arbiter = s.card.Node, s.card.NodeAddress, s.card.Node == ""
 			}
 		}
 		all = append(all, one)

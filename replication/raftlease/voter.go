@@ -23,9 +23,11 @@ type voter struct {
 	began   time.Time
 	home    string // the address at which its state has run before this start
 
-	node atomic.Pointer[string] // see card.Node; nil: no node uses the lease
-	key  atomic.Int64           // of the last term that this process has asked for or renewed
-	ttl  atomic.Int64           // the longest one in use, as a time.Duration: see findTTL
+	// node and nodeAddress are those of the card. They are nil while no node uses the lease.
+	node, nodeAddress atomic.Pointer[string]
+
+	key atomic.Int64 // of the last term that this process has asked for or renewed
+	ttl atomic.Int64 // the longest one in use, as a time.Duration: see findTTL
 
 	released   atomic.Int64 // the revision after the last release by this process; 0: there was none
 	recoveries atomic.Int64 // the running requests of the kind kindRecover, which take the place of healing
@@ -263,6 +265,7 @@ func (v *voter) cardOf(s *session) *card {
 		}
 	}
 	c.Node, c.TTL = *cmp.Or(v.node.Load(), new("")), v.o.TTL
+	c.NodeAddress = *cmp.Or(v.nodeAddress.Load(), new(""))
 	if s == nil || s.id != c.ID || s.group != c.Group {
 		return c
 	}

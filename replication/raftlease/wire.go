@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/hmac"
 	"crypto/rand"
-	"crypto/tls"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -16,7 +15,6 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/base/wake"
-	"github.com/warmlog/warmlog/internal/node/certs"
 	"github.com/warmlog/warmlog/internal/node/secret"
 )
 
@@ -246,7 +244,7 @@ func (o *Options) greet(conn net.Conn) error {
 // admit is the handshake of the listening end. It returns the connection to go on with.
 func (o *Options) admit(conn net.Conn) (net.Conn, error) {
 	if o.TLS != nil {
-		conn = tls.Server(conn, certs.Current(o.TLS))
+		conn = secret.ServerTLS(conn, o.TLS)
 	}
 	refuse := func(cause error) error { return cmp.Or(send(conn, &handshake{Refusal: cause.Error()}), cause) }
 	hello, err := receive[handshake](conn, maxHandshake)
@@ -279,9 +277,4 @@ func (o *Options) admit(conn net.Conn) (net.Conn, error) {
 }
 
 // hangUp closes a connection without the last message of TLS, which can block.
-func hangUp(conn net.Conn) {
-	if secure, ok := conn.(*tls.Conn); ok {
-		conn = secure.NetConn()
-	}
-	_ = conn.Close()
-}
+func hangUp(conn net.Conn) { _ = secret.WithoutTLS(conn).Close() }

@@ -42,7 +42,7 @@ var folders = map[floor][]string{
 		"internal/files", "archive", "commitlog", "consumequeue", "getmessage", "message", "pagecache", "progress",
 	},
 	store:    {"internal/store", ".", "offline"},
-	node:     {"internal/node", "node", "replication", "routing", "schedule", "group", "metrics"},
+	node:     {"internal/node", "node", "replication", "routing", "schedule", "group", "metrics", "cluster"},
 	broker:   {"internal/broker", "broker"},
 	programs: {"cmd", "examples", "warmlogtest", "watermill"},
 	tests:    {"internal/testing", "tests", "bench", "fuzz"},
@@ -141,10 +141,15 @@ func refuseImport(dir string, own floor, imported string) (why string) {
 	if (target == etcd || target == prometheus) && own < broker {
 		return "the engine needs neither etcd nor Prometheus"
 	}
-	if (target == etcd || isWithin(target, raft)) && !isWithin(dir, raft) && own < programs {
+	if (target == etcd || linksRaft(target)) && !linksRaft(dir) && own < programs {
 		return "a program chooses its lease"
 	}
 	return ""
+}
+
+// linksRaft reports whether a package is raftlease, or is there to open one.
+func linksRaft(dir string) bool {
+	return isWithin(dir, "replication/raftlease") || dir == "cluster" || dir == "internal/node/peers"
 }
 
 func isOfS3(imported string) bool {

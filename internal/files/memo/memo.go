@@ -5,6 +5,7 @@ package memo
 import (
 	"github.com/warmlog/warmlog/internal/files/generation"
 	"github.com/warmlog/warmlog/internal/files/turns"
+	"github.com/warmlog/warmlog/message"
 )
 
 // DefaultMessages is the MaxMessages of a request that sets none.
@@ -41,3 +42,7 @@ type Batch struct {
 	// Missed is set by a pull that needed records of a slave that were not requested yet.
 	Missed bool
 }
+
+// SetRecords gives an empty *getmessage.Batch records that another node has read. Package getmessage sets it, because it
+// has no other way to keep the function out of its public API.
+var SetRecords func(batch interface{ Records() []message.View }, records []message.View)

@@ -26,7 +26,7 @@ const maxTableBytes = tables.MaxFileSize * 3 / 4
 // topic exists, and may refuse the change. Change returns when the record is as safe as an append. isWritten is set if
 // the error is that of this wait.
 func (c *Catalog) Change(
-	ctx context.Context, name string, change func(t *Topic, exists bool) error,
+	ctx context.Context, call work.Call, name string, change func(t *Topic, exists bool) error,
 ) (isWritten bool, _ error) {
 	unlock, err := c.names.lock(ctx, name)
 	if err != nil {
@@ -65,7 +65,7 @@ func (c *Catalog) Change(
 			return false, err
 		}
 	}
-	wait, err := c.submit(ctx, term, c.recordOf(name, entry, &value), exists)
+	wait, err := c.submit(ctx, call, term, c.recordOf(name, entry, &value), exists)
 	if err != nil {
 		return false, err
 	}
@@ -75,9 +75,9 @@ func (c *Catalog) Change(
 // submit appends a record. On a full disk, one that changes a topic may use the allowance of trims, because a lower
 // limit frees that disk.
 func (c *Catalog) submit(
-	ctx context.Context, term int64, record *message.Message, exists bool,
+	ctx context.Context, call work.Call, term int64, record *message.Message, exists bool,
 ) (wait func(context.Context) error, _ error) {
-	class := work.Class{Origin: work.Urgent}
+	class := work.Class{Origin: work.Urgent, Call: call}
 	_, waitAs, err := parts.Of(c.store).Submit(ctx, class, term, record)
 	if errors.Is(err, warmlog.ErrNoSpace) && exists {
 		class.Origin = work.Partial

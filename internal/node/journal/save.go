@@ -107,7 +107,7 @@ func (s *State) saveBefore(ctx context.Context, class work.Class, changes []Chan
 // log that skips no message, so a save may stop anywhere.
 func (s *State) save(ctx context.Context, class work.Class, keys []Key) error {
 	defer s.keepHeadroom()
-	class.ReplicasOptional = true
+	class.ReplicasOptional, class.Call = true, work.Call{}
 	var record []Change
 	bytes := headerSize
 	flush := func() error {

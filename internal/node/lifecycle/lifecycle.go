@@ -15,6 +15,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 
@@ -204,6 +205,9 @@ func (n *Node) Offsets() *offsets.Table { return n.offsets }
 
 // Catalog returns the topics: see Options.HasCatalog. The caller must not close them.
 func (n *Node) Catalog() *catalog.Catalog { return n.catalog }
+
+// Logger returns the logger of the node, which does not block.
+func (n *Node) Logger() *slog.Logger { return n.options.Logger }
 
 // Router returns the router of pulls.
 func (n *Node) Router() *router.Router { return n.router }

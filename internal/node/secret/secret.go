@@ -61,7 +61,7 @@ func keyOf(secret []byte) []byte {
 // cannot forward the halves.
 func MAC(conn net.Conn, secret, connecting, listening []byte) (first, second []byte, err error) {
 	hash := hmac.New(sha512.New, secret)
-	if conn, ok := conn.(*tls.Conn); ok {
+	if conn, ok := conn.(TLSConn); ok {
 		state := conn.ConnectionState()
 		binding, err := state.ExportKeyingMaterial("EXPORTER-Channel-Binding", nil, 32)
 		if err != nil {
@@ -73,6 +73,30 @@ func MAC(conn net.Conn, secret, connecting, listening []byte) (first, second []b
 	hash.Write(listening)
 	sum := hash.Sum(nil)
 	return sum[:HalfSize], sum[HalfSize:], nil
+}
+
+// TLSConn is a *tls.Conn, or a connection that wraps one.
+type TLSConn interface {
+	net.Conn
+	ConnectionState() tls.ConnectionState
+	HandshakeContext(context.Context) error
+	NetConn() net.Conn
+}
+
+// ServerTLS returns the listening end of TLS on an accepted connection, unless package port has added that already.
+func ServerTLS(conn net.Conn, config *tls.Config) TLSConn {
+	if secure, ok := conn.(TLSConn); ok {
+		return secure
+	}
+	return tls.Server(conn, certs.Current(config))
+}
+
+// WithoutTLS returns the connection below TLS. Closing that one sends no last message, which could block.
+func WithoutTLS(conn net.Conn) net.Conn {
+	if secure, ok := conn.(TLSConn); ok {
+		return secure.NetConn()
+	}
+	return conn
 }
 
 // ClientTLS completes the TLS handshake on a connection that was dialed to address, and closes conn if that fails.

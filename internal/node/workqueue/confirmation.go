@@ -90,7 +90,7 @@ func (c *Confirmation) handOut(ctx context.Context, b *Batch) error {
 	err := c.Await(ctx)
 	if err != nil {
 		lost, corrupt, dead := b.Lost, b.Corrupt, b.DeadLetters // no later call reports them
-		b.reset()
+		b.Reset()
 		b.Lost, b.Corrupt, b.DeadLetters = lost, corrupt, dead
 	}
 	return err

@@ -52,6 +52,8 @@ type Group struct {
 	class work.Class      // of the writes through this handle
 	place *waitline.Place // see InLine; may be nil
 	admit Admission       // see Admitting; may be nil
+	token int64           // see Demand; 0: each take has a new one
+	call  work.Call       // see forCall
 }
 
 // shared is the part of a group that all its handles have in common.
@@ -68,22 +70,15 @@ type shared struct {
 // Open is group.Open for a store with an open scheduler. Without one it fails with [warmlog.ErrClosed].
 func Open(store *warmlog.Store, name string, o Options) (*Group, error) {
 	j := journal.Find(store)
-	switch {
-	case j == nil:
+	if j == nil {
 		return nil, fmt.Errorf("open group: its scheduler: %w", warmlog.ErrClosed)
-	case name == "" || len(name) > message.MaxTopic:
-		return nil, fmt.Errorf("open group: the name has %d bytes, must have 1 to %d", len(name), message.MaxTopic)
-	case o.AckWait < 0 || o.MaxPending < 0 || len(o.Backoff) > 0 && slices.Min(o.Backoff) < 0:
-		return nil, fmt.Errorf("open group %s: AckWait %v, MaxPending %d and Backoff %v must not be negative", name, o.AckWait, o.MaxPending, o.Backoff)
+	}
+	if err := o.Check(name); err != nil {
+		return nil, err
 	}
 	o.AckWait, o.MaxPending = cmp.Or(o.AckWait, 30*time.Second), cmp.Or(o.MaxPending, 1<<16)
 	o.DeadLetterTopic = cmp.Or(o.DeadLetterTopic, work.DefaultDeadLetterTopic(name))
 	o.Topics, o.Backoff = slices.Compact(slices.Sorted(slices.Values(o.Topics))), slices.Clone(o.Backoff)
-	for _, topic := range append([]string{o.DeadLetterTopic}, o.Topics...) {
-		if err := validQueue(topic, 0); err != nil {
-			return nil, fmt.Errorf("open group %s: Topics or DeadLetterTopic: %w", name, err)
-		}
-	}
 	p := parts.Of(store)
 	p.Work.Subscribe(name, o.Topics)
 	p.Work.SetDeadLetterTopic(name, o.DeadLetterTopic)
@@ -94,6 +89,26 @@ func Open(store *warmlog.Store, name string, o Options) (*Group, error) {
 	}
 	return g, nil
 }
+
+// Check returns an error unless a group can have a name and the options.
+func (o *Options) Check(name string) error {
+	switch {
+	case name == "" || len(name) > message.MaxTopic:
+		return fmt.Errorf("open group: the name has %d bytes, must have 1 to %d", len(name), message.MaxTopic)
+	case o.AckWait < 0 || o.MaxPending < 0 || len(o.Backoff) > 0 && slices.Min(o.Backoff) < 0:
+		const format = "open group %s: AckWait %v, MaxPending %d and Backoff %v must not be negative"
+		return fmt.Errorf(format, name, o.AckWait, o.MaxPending, o.Backoff)
+	}
+	for _, topic := range append([]string{cmp.Or(o.DeadLetterTopic, work.DefaultDeadLetterTopic(name))}, o.Topics...) {
+		if err := validQueue(topic, 0); err != nil {
+			return fmt.Errorf("open group %s: Topics or DeadLetterTopic: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// AckWait returns the invisible time.
+func (g *Group) AckWait() time.Duration { return g.o.AckWait }
 
 // replicasOptional returns the handle for receipts and acknowledgements. The broker's own work, which has another
 // origin, still needs replicas: its attempts would run out while it cannot append their results.

@@ -8,9 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/node/journal"
-	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -182,24 +180,7 @@ func (g *Group) forward(
 			return err
 		}
 	}
-	return st.WriteAll(ctx, g.class, m, more, changes...)
-}
-
-// propOrigin has the topic of a dead letter. Source: MessageConst.
-const propOrigin = "RETRY_TOPIC"
-
-// deadLetter moves a message to the dead-letter topic. If no valid copy exists, for example because the message fills a
-// segment, the dead letter has an empty body and the place of the message in the property DEAD_LETTER_OF.
-func (g *Group) deadLetter(ctx context.Context, st *journal.State, q queue, v *message.View, offset int64) error {
-	m, origin := journal.MessageOf(v, propOrigin), message.Property{Name: propOrigin, Value: q.leases.Topic}
-	row, _ := st.Table(q.leases).Get(offset)
-	m.Topic, m.QueueID, m.ReconsumeTimes = g.o.DeadLetterTopic, 0, m.ReconsumeTimes+int32(row.Value)
-	m.Properties = append(m.Properties, origin)
-	if v.Check() == nil { // a copy would give corrupt bytes a valid checksum
-		if err := st.Write(ctx, g.class, m, remove(q.leases, offset)); !errors.Is(err, warmlog.ErrInvalid) {
-			return err
-		}
-	}
-	notice := work.Notice(m.Topic, q.leases.Topic, q.leases.QueueID, offset)
-	return st.Write(ctx, g.class, notice, remove(q.leases, offset))
+	class := g.class
+	class.Call = g.call
+	return st.WriteAll(ctx, class, m, more, changes...)
 }

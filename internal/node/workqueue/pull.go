@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/warmlog/warmlog"
@@ -24,7 +25,12 @@ func (g *Group) findAgenda() (*agenda, error) {
 	}
 	name := fmt.Sprintf("%q %t %d", g.o.Topics, g.o.Ordered, g.o.MaxPending)
 	follower, err := g.journal.Follow(g.name, name, func() journal.Follower {
-		return newAgenda(parts.Of(g.store).Queues, g.o.Topics)
+		topics := slices.Clone(g.o.Topics)
+		for _, topic := range g.o.Topics {
+			topics = append(topics, retryTopic(g.name, topic))
+		}
+		slices.Sort(topics)
+		return newAgenda(parts.Of(g.store).Queues, slices.Compact(topics))
 	})
 	if err != nil {
 		return nil, err
@@ -51,7 +57,7 @@ func (g *Group) Take(max int, b *Batch) error {
 	if b == nil {
 		return errNilBatch
 	}
-	b.reset()
+	b.Reset()
 	ctx := context.Background()
 	c, err := g.takeAny(ctx, max, b)
 	if err != nil {
@@ -152,7 +158,7 @@ func (g *Group) Pull(ctx context.Context, max int, b *Batch) error {
 	if b == nil {
 		return errNilBatch
 	}
-	b.reset()
+	b.Reset()
 	c, err := g.takeAny(ctx, max, b)
 	if err == nil && len(b.Leases) == 0 {
 		c, err = g.takeInLine(ctx, max, b)

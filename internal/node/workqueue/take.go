@@ -27,7 +27,8 @@ type Batch struct {
 	IsAtLimit   bool
 }
 
-func (b *Batch) reset() {
+// Reset empties the batch.
+func (b *Batch) Reset() {
 	b.Release()
 	b.DeadLetters, b.IsAtLimit = 0, false
 	b.Leases, b.Bytes, b.Lost, b.Corrupt, b.Status = nil, 0, 0, nil, getmessage.OffsetOverflowOne
@@ -117,7 +118,7 @@ func (g *Group) Reserve(ctx context.Context, req Request, b *Batch) (*Confirmati
 	if b == nil {
 		return nil, errNilBatch
 	}
-	b.reset()
+	b.Reset()
 	result, err := g.take(ctx, req, b)
 	return result.confirmation, err
 }
@@ -132,7 +133,7 @@ type taken struct {
 
 // take is Reserve for a batch without leases. It adds to Lost, Corrupt, DeadLetters and IsAtLimit.
 func (g *Group) take(ctx context.Context, req Request, b *Batch) (taken, error) {
-	g = g.repeatable()
+	g, req.Token = g.repeatable(), cmp.Or(req.Token, g.token)
 	t := taking{g: g, q: g.queue(req.Topic, req.QueueID), req: req, b: b, lost: b.Lost, corrupt: b.Corrupt, dead: b.DeadLetters}
 	wasAtLimit := b.IsAtLimit
 	b.Corrupt = nil
@@ -144,7 +145,7 @@ func (g *Group) take(ctx context.Context, req Request, b *Batch) (taken, error) 
 		}
 	}
 	if err != nil || len(b.Leases) == 0 {
-		b.reset()
+		b.Reset()
 		t.confirmation = nil
 	}
 	b.Lost, b.Corrupt, b.DeadLetters = t.lost, t.corrupt, t.dead
@@ -331,7 +332,7 @@ const minPostponement = time.Second
 // call continues.
 func (t *taking) deadLetter(ctx context.Context, st *journal.State, v *message.View, offset int64) error {
 	g := t.g
-	err := g.As(g.class.WithOrigin(work.Accepted)).deadLetter(ctx, st, t.q, v, offset)
+	err := g.As(g.class.WithOrigin(work.Accepted)).deadLetter(ctx, st, t.q, v, offset, expiredCause)
 	if err == nil {
 		t.dead++
 	}

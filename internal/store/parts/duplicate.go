@@ -13,3 +13,15 @@ type Duplicate struct {
 	// replicas that have it.
 	Wait func(context.Context) (replicas int, err error)
 }
+
+// Place returns the result of the append of a duplicate. If d is nil, the place of the original is no longer known.
+func (d *Duplicate) Place() Appended {
+	if d == nil {
+		return Appended{Duplicate: true}
+	}
+	p := d.Original
+	return Appended{
+		QueueOffset: p.QueueOffset, PhysicalOffset: p.Physical, Size: p.Size, StoreTimestamp: p.Time,
+		QueueID: p.Queue, Duplicate: true,
+	}
+}

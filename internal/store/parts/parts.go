@@ -36,6 +36,7 @@ var ErrCloseInCallback = errors.New("a callback has called Close, which continue
 // Parts are parts of a store. A read-only store has only those that readers need.
 type Parts struct {
 	Appends
+	Calls
 	Reads
 	Follower
 

@@ -44,6 +44,12 @@ type Replication interface {
 	// ServesRocketMQ reports whether the node admits slaves with RocketMQ's protocol.
 	ServesRocketMQ() bool
 
+	// TakeCalls makes the port of the node take calls.
+	TakeCalls(Callees)
+	// CallMaster connects to Callees.Master of the master, which may be this node, and returns when the connection has
+	// ended. role ends when the node may have another master.
+	CallMaster(ctx context.Context, use StreamFunc) (role context.Context, _ error)
+
 	// BeginStop ends the readiness of the node. An elected master without a successor then waits while a slave is about
 	// to become one, until ctx ends. Only the first call waits, and each returns how long that has taken.
 	BeginStop(ctx context.Context) (waited time.Duration)

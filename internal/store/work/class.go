@@ -12,6 +12,8 @@ type Class struct {
 	// Input is the first message that the write takes its group past, such as the one that a worker forwards. It is nil
 	// if the write lets no message go, or if the group can go on without the write.
 	Input *Position
+	// Call is the forwarded call for which the write is made, or the zero value. Only one write may have it.
+	Call Call
 }
 
 // WithOrigin returns the class with another origin.

@@ -8,6 +8,7 @@ type Deletion struct {
 	Term  int64 // see warmlog.Replica.Term
 	// With are appended in one batch with the deletion, and also if the store knows nothing of the topic.
 	With []*message.Message
+	Call Call // see Class
 }
 
 // Delete deletes queues with their work: see [Journal]. Otherwise a delivery that is under way could create a deleted

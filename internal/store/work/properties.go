@@ -176,9 +176,12 @@ func largest(all []message.Property) int {
 	return found
 }
 
+// PropNotice is the property of a [Notice].
+const PropNotice = "DEAD_LETTER_OF"
+
 // Notice returns the dead letter for a message of which no valid copy exists. It has an empty body, and the place of
 // the message in the property DEAD_LETTER_OF.
 func Notice(deadTopic, topic string, queue int32, offset int64) *message.Message {
-	place := message.Property{Name: "DEAD_LETTER_OF", Value: fmt.Sprintf("%q/%d/%d", topic, queue, offset)}
+	place := message.Property{Name: PropNotice, Value: fmt.Sprintf("%q/%d/%d", topic, queue, offset)}
 	return &message.Message{Topic: deadTopic, Properties: []message.Property{place}}
 }

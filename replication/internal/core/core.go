@@ -22,6 +22,8 @@ type Config struct {
 	Force    bool // such a master starts without the replicas that it needs
 	RocketMQ bool // the node follows with RocketMQ's protocol
 	Replicas []string
+	// Peers are the addresses of all nodes of a group with Init, which may include this one: see founding.go.
+	Peers []string
 	// LeaseDropsAddresses is set if a copy of the lease names no address of its original: see copies.go.
 	LeaseDropsAddresses bool
 	// Unaware makes the node confirm and elect like release 0.7, so that package sim can try upgrades.

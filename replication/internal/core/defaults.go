@@ -54,7 +54,7 @@ func (c *Core) defaultAcks() int {
 			members++
 		}
 	}
-	return defaultFor(members)
+	return defaultFor(max(members, c.listedNodes()))
 }
 
 // staticDefault returns 1 if the options list a replica. All nodes may share one list, which then has this one, too.

@@ -143,7 +143,7 @@ func (c *Core) standForElection() {
 		c.startElection(false)
 	case len(set) > 0:
 		c.noteProblem(slog.LevelInfo, ErrNotInSync)
-	case c.config.Init && len(s.Epochs) == 0, len(s.Epochs) > 0 && s.ownsLastEpoch() && !s.Elected:
+	case c.mayFound(), len(s.Epochs) > 0 && s.ownsLastEpoch() && !s.Elected:
 		c.startElection(true) // the first node of a new cluster, or the master of a static group
 	default:
 		c.noteProblem(slog.LevelInfo, errNoSet)

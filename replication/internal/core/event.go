@@ -22,6 +22,8 @@ type Observed struct {
 	Linked   bool
 	Promised Time
 	Slaves   []Slave // the connected slaves of a leader
+	// Neighbours are the addresses of the nodes beside the voters of the lease, for a node with Config.Init.
+	Neighbours []string
 }
 
 // Slave is the connection of a follower with its leader.

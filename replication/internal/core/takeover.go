@@ -167,6 +167,9 @@ func (c *Core) advanceAttempt() {
 			c.addContact(m)
 		}
 	}
+	if a.replaces && !a.forced {
+		c.addPeers()
+	}
 	for i := range c.contacts {
 		if k := &c.contacts[i]; c.answerOf(k) == nil {
 			c.ask(k, retryInterval)

@@ -1,0 +1,231 @@
+package calls
+
+import (
+	"context"
+	"errors"
+	"io"
+	"math"
+	"runtime"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/base/tasks"
+	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/store/work"
+	"github.com/warmlog/warmlog/replication"
+)
+
+var errReplaced = errors.New("the caller has connected again")
+
+// reportInterval is the time after which a caller without answers learns the high watermark. It limits the part of the
+// log that the next master has to search.
+const reportInterval = time.Second
+
+// connection is the master's end of a lane.
+type connection struct {
+	server *Server
+	resumption
+
+	ctx   context.Context
+	end   context.CancelCauseFunc
+	ended chan struct{} // closed when no call of the connection can write any more
+
+	// stored has the records of the session's calls from before the connection, and lastStored their highest number.
+	// unknown is the reason why the log cannot tell, or nil.
+	stored     map[uint64][]parts.CallRecord
+	lastStored uint64
+	unknown    error
+
+	tasks   tasks.Queue
+	running sync.WaitGroup
+
+	queued  chan struct{} // signalled when answers has grown
+	mu      sync.Mutex
+	answers []byte // frames; guarded by mu
+}
+
+// run serves the calls until one of them fails for a passing reason, and returns that.
+func (c *connection) run(in frames, stream io.ReadWriteCloser) error {
+	defer c.running.Wait()
+	// A caller that does not read must not keep the next connection of its session waiting.
+	context.AfterFunc(c.ctx, func() { time.AfterFunc(maxPause, func() { _ = stream.Close() }) })
+	c.running.Go(func() { c.send(stream) })
+	err := c.server.ready(c.ctx)
+	if err == nil {
+		err = c.search()
+	}
+	if err == nil {
+		c.queue(0, nil, nil)
+	}
+	for err == nil {
+		var head callHead
+		var request []byte
+		if request, err = in.next(&head); err == nil {
+			err = c.begin(head, request)
+		}
+	}
+	c.end(err)
+	return context.Cause(c.ctx)
+}
+
+// search finds the records of the calls that the caller will repeat.
+func (c *connection) search() (err error) {
+	from, p := c.since.Physical, parts.Of(c.server.store)
+	if from == math.MaxInt64 {
+		return nil
+	}
+	if end, hasEnded := p.Replication.EpochEnd(c.since.Epoch); hasEnded { // this log may lack the rest of that epoch
+		from = min(from, end)
+	}
+	c.stored, err = p.FindCalls(c.ctx, c.session, from)
+	for number := range c.stored {
+		c.lastStored = max(c.lastStored, number)
+	}
+	if errors.Is(err, warmlog.ErrGone) || errors.Is(err, warmlog.ErrCorrupt) {
+		c.stored, c.unknown, err = nil, Unknown(err), nil
+	}
+	return err
+}
+
+// begin starts a call. It returns an error if the connection has ended.
+func (c *connection) begin(head callHead, request []byte) error {
+	if err := context.Cause(c.ctx); err != nil {
+		return err
+	}
+	call := &Call{ID: work.Call{Session: c.session, Number: head.number}, IsRepeated: head.number <= c.lastSent}
+	call.Stored = c.stored[head.number]
+	h, err := c.server.handlerOf(head.kind)
+	from := parts.Of(c.server.store).Appender.End()
+	switch isLost := call.IsRepeated && head.kind.isTraced() && call.Stored == nil; {
+	case err != nil:
+		c.answer(head, from, nil, err)
+	case isLost && c.unknown != nil:
+		c.queue(head.number, nil, c.unknown)
+	case isLost && c.isOrdered && head.number < c.lastStored:
+		c.queue(head.number, nil, errPassed)
+	case h.begin != nil && call.Stored == nil:
+		c.beginInOrder(h, call, head, request)
+	default:
+		request = slices.Clone(request)
+		c.running.Add(1)
+		c.tasks.Go(func() {
+			defer c.running.Done()
+			var answer Value
+			err := c.awaitStored(call.Stored)
+			if err == nil {
+				answer, err = h.serve(c.ctx, call, request)
+			}
+			c.answer(head, from, answer, err)
+		})
+	}
+	return nil
+}
+
+// beginInOrder starts a call without a goroutine. After a refusal, the next ordered call waits for the reason: if the
+// refused call will be sent again, none may pass it.
+func (c *connection) beginInOrder(h handler, call *Call, head callHead, request []byte) {
+	var answered chan struct{}
+	if c.isOrdered {
+		answered = make(chan struct{})
+	}
+	accepted := h.begin(c.ctx, call, request, func(answer Value, err error) {
+		c.answer(head, math.MaxInt64, answer, err)
+		if answered != nil {
+			close(answered)
+		}
+	})
+	if !accepted && c.isOrdered {
+		select {
+		case <-answered:
+		case <-c.ctx.Done():
+		}
+	}
+}
+
+// awaitStored waits until the records of an earlier attempt are as safe as an append.
+func (c *connection) awaitStored(records []parts.CallRecord) error {
+	if len(records) == 0 {
+		return nil
+	}
+	last := records[len(records)-1]
+	return AwaitConfirmed(c.ctx, c.server.store, last.PhysicalOffset+int64(last.Size))
+}
+
+// AwaitConfirmed waits until the log of a master is as safe as an append up to a physical offset, however long its
+// slaves take.
+func AwaitConfirmed(ctx context.Context, store *warmlog.Store, end int64) error {
+	for {
+		err := parts.Of(store).AwaitHeld(ctx, end)
+		if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
+			return err
+		}
+	}
+}
+
+// answer sends the result of a call, or ends the connection so that the caller repeats it. from is the end of the log
+// before the call, or math.MaxInt64 if a refusal for too few slaves shows that it has written nothing.
+func (c *connection) answer(head callHead, from int64, answer Value, err error) {
+	switch {
+	case err == nil || !IsPassing(err) && c.ctx.Err() == nil:
+		c.queue(head.number, answer, err)
+	case errors.Is(err, replication.ErrTooFew) && !c.isOrdered && c.hasWrittenNothing(head, from):
+		c.queue(head.number, nil, err)
+	default:
+		c.end(err)
+	}
+}
+
+// hasWrittenNothing reports whether the log lacks the records of a call, which would lie above a physical offset.
+func (c *connection) hasWrittenNothing(head callHead, from int64) bool {
+	if from == math.MaxInt64 || !head.kind.isTraced() {
+		return true
+	}
+	found, err := parts.Of(c.server.store).FindCalls(c.ctx, c.session, from)
+	return err == nil && found[head.number] == nil && c.stored[head.number] == nil
+}
+
+// queue adds an answer for the sender.
+func (c *connection) queue(number uint64, answer Value, err error) {
+	if err != nil {
+		answer = remoteErrorOf(err)
+	}
+	c.mu.Lock()
+	c.answers = appendFrame(c.answers, &answerHead{number, c.server.visible(), err != nil}, answer, nil)
+	c.mu.Unlock()
+	select {
+	case c.queued <- struct{}{}:
+	default:
+	}
+}
+
+// send writes the answers, and at last the reason for the end of the connection.
+func (c *connection) send(stream io.WriteCloser) {
+	defer stream.Close()
+	var report <-chan time.Time // nil until the first answer has shown that the master is ready
+	ticker := time.NewTicker(reportInterval)
+	defer ticker.Stop()
+	var b []byte
+	for isLast := false; !isLast; report = ticker.C {
+		select {
+		case <-c.queued:
+			runtime.Gosched() // the other answers of the same sync then share the write
+		case <-report:
+			c.queue(0, nil, nil)
+		case <-c.ctx.Done():
+			c.queue(0, nil, context.Cause(c.ctx))
+			isLast = true
+		}
+		c.mu.Lock()
+		b, c.answers = c.answers, recycled(b)
+		c.mu.Unlock()
+		if len(b) == 0 {
+			continue
+		}
+		if _, err := stream.Write(b); err != nil {
+			c.end(err)
+			return
+		}
+	}
+}

@@ -1,0 +1,106 @@
+package calls
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/replication"
+)
+
+// ErrUnknownOutcome is node.ErrUnknownOutcome.
+var ErrUnknownOutcome = errors.New("the call may or may not take effect")
+
+// errPassed is the result of an ordered call whose answer was lost, if the log has only a later one.
+var errPassed = errors.New("the master has stored nothing for the call, and its reason was lost with the connection")
+
+// IsPassing reports whether another master, or the same one a little later, may carry out a call that has failed. The
+// call may have written its records.
+func IsPassing(err error) bool {
+	return slices.ContainsFunc(passing, func(cause error) bool { return errors.Is(err, cause) })
+}
+
+var passing = []error{
+	warmlog.ErrRole, warmlog.ErrClosed, warmlog.ErrFailed, replication.ErrClosed, replication.ErrStarting,
+	replication.ErrLeaseLost, replication.ErrNotHeld, replication.ErrTooFew,
+}
+
+// carried has the errors that errors.Is finds at the caller, by their names on the wire.
+var carried = map[string]error{
+	"invalid": warmlog.ErrInvalid, "no-space": warmlog.ErrNoSpace, "busy": warmlog.ErrBusy, "gone": warmlog.ErrGone,
+	"corrupt": warmlog.ErrCorrupt, "limit": warmlog.ErrLimit, "unknown-queue": warmlog.ErrUnknownQueue,
+	"moved": warmlog.ErrMoved, "too-few": replication.ErrTooFew, "unknown-outcome": ErrUnknownOutcome,
+	"deadline": context.DeadlineExceeded,
+}
+
+// Carry adds such an error, and returns it. Call it only in the declaration of a package's variable.
+func Carry(name string, err error) error {
+	carried[name] = err
+	return err
+}
+
+// remoteError is an error of the master.
+type remoteError struct {
+	text     string
+	causes   []string // keys of carried
+	conflict *warmlog.ConflictError
+	moved    *warmlog.MovedError
+}
+
+func remoteErrorOf(err error) *remoteError {
+	e := &remoteError{text: err.Error()}
+	for _, name := range slices.Sorted(maps.Keys(carried)) {
+		if errors.Is(err, carried[name]) {
+			e.causes = append(e.causes, name)
+		}
+	}
+	e.conflict, _ = errors.AsType[*warmlog.ConflictError](err)
+	e.moved, _ = errors.AsType[*warmlog.MovedError](err)
+	return e
+}
+
+func (e *remoteError) Error() string { return e.text }
+
+func (e *remoteError) Unwrap() (all []error) {
+	if e.conflict != nil {
+		all = append(all, e.conflict)
+	}
+	if e.moved != nil {
+		all = append(all, e.moved)
+	}
+	for _, name := range e.causes {
+		if cause := carried[name]; cause != nil {
+			all = append(all, cause)
+		}
+	}
+	return all
+}
+
+func (e *remoteError) Code(c *Codec) {
+	c.String(&e.text)
+	Slice(c, &e.causes, (*Codec).String)
+	Optional(c, &e.conflict, func(c *Codec, e *warmlog.ConflictError) {
+		c.String(&e.Topic)
+		Int(c, &e.QueueID)
+		Int(c, &e.Expected)
+		Int(c, &e.End)
+		c.String(&e.UniqueKey)
+	})
+	Optional(c, &e.moved, func(c *Codec, e *warmlog.MovedError) {
+		c.String(&e.Topic)
+		Int(c, &e.QueueID)
+		c.String(&e.Group)
+		Int(c, &e.Offset)
+	})
+}
+
+// Unknown returns an error that is both [ErrUnknownOutcome] and its cause.
+func Unknown(cause error) error {
+	if errors.Is(cause, ErrUnknownOutcome) {
+		return cause
+	}
+	return fmt.Errorf("%w: %w", ErrUnknownOutcome, cause)
+}

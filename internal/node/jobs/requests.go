@@ -1,0 +1,132 @@
+// Package jobs lets the workers of any node use the work queues of the master, through package calls. master.go carries
+// out their calls, worker.go makes them for package group, and loop.go is the loop of node.Node.Work.
+//
+// The master keeps nothing for a worker but its receipts. Each call has the options of its group, so the next master
+// needs no registration. A take that is sent again first returns the receipts of its lost answer, so a fail-over costs
+// neither an attempt nor the wait for their expiry.
+package jobs
+
+import (
+	"time"
+
+	"github.com/warmlog/warmlog/internal/node/calls"
+	"github.com/warmlog/warmlog/internal/node/workqueue"
+	"github.com/warmlog/warmlog/message"
+)
+
+// Group is a group with its options.
+type Group struct {
+	Name string
+	workqueue.Options
+}
+
+// Code implements [calls.Value].
+func (g *Group) Code(c *calls.Codec) {
+	c.String(&g.Name)
+	calls.Slice(c, &g.Topics, (*calls.Codec).String)
+	c.Bool(&g.Ordered)
+	calls.Int(c, &g.AckWait)
+	calls.Slice(c, &g.Backoff, calls.Int[time.Duration])
+	c.String(&g.DeadLetterTopic)
+	calls.Int(c, &g.MaxPending)
+}
+
+func codeLease(c *calls.Codec, l *workqueue.Lease) {
+	c.String(&l.Topic)
+	calls.Int(c, &l.QueueID)
+	calls.Int(c, &l.Offset)
+	calls.Int(c, &l.Token)
+	calls.Int(c, &l.Attempt)
+	c.Time(&l.Until)
+}
+
+// take is the request of calls.TakeJobs.
+type take struct {
+	Group
+	workqueue.Demand
+}
+
+func (r *take) Code(c *calls.Codec) {
+	r.Group.Code(c)
+	calls.Int(c, &r.Token)
+	calls.Int(c, &r.Max)
+	calls.Int(c, &r.Wait)
+	c.Bool(&r.IsOneBatch)
+}
+
+// taken is its answer.
+type taken struct {
+	leases      []workqueue.Lease
+	records     [][]byte
+	waited      time.Duration // at the master, before the first receipt began
+	lost        int64         // includes the corrupt messages
+	deadLetters int
+	isAtLimit   bool
+}
+
+func (a *taken) Code(c *calls.Codec) {
+	calls.Slice(c, &a.leases, codeLease)
+	calls.Slice(c, &a.records, (*calls.Codec).Bytes)
+	calls.Int(c, &a.waited)
+	calls.Int(c, &a.lost)
+	calls.Int(c, &a.deadLetters)
+	c.Bool(&a.isAtLimit)
+}
+
+// verdict is what a worker does with its receipts. Nodes of different releases exchange these numbers.
+type verdict uint8
+
+const (
+	toAck verdict = iota
+	toExtend
+	toRenew
+	toReturn
+	toFail
+	toGiveUp
+)
+
+// settlement is the request of calls.SettleJob and calls.FinishJob. The answer to an extension has the new receipt.
+type settlement struct {
+	Group
+	verdict  verdict
+	leases   []workqueue.Lease // one, except for toAck and toReturn
+	duration time.Duration     // of toExtend
+	cause    string            // of toFail and toGiveUp
+	results  []*message.Message
+}
+
+func (r *settlement) Code(c *calls.Codec) {
+	r.Group.Code(c)
+	calls.Int(c, &r.verdict)
+	calls.Slice(c, &r.leases, codeLease)
+	calls.Int(c, &r.duration)
+	c.String(&r.cause)
+	calls.Slice(c, &r.results, (*calls.Codec).Message)
+}
+
+// Size implements calls.Sized.
+func (r *settlement) Size() int64 { return calls.SizeOf(r.results) }
+
+// letterRequest is the request of calls.ListDeadLetters, which begins at the ID, and of calls.RetryDeadLetter.
+type letterRequest struct {
+	group string
+	id    int64
+}
+
+func (r *letterRequest) Code(c *calls.Codec) {
+	c.String(&r.group)
+	calls.Int(c, &r.id)
+}
+
+type letters []workqueue.DeadLetter
+
+func (all *letters) Code(c *calls.Codec) {
+	calls.Slice(c, (*[]workqueue.DeadLetter)(all), func(c *calls.Codec, l *workqueue.DeadLetter) {
+		calls.Int(c, &l.ID)
+		c.String(&l.Topic)
+		calls.Int(c, &l.QueueID)
+		calls.Int(c, &l.Offset)
+		calls.Int(c, &l.Attempts)
+		c.String(&l.Error)
+	})
+}

@@ -1,0 +1,40 @@
+package core
+
+import "slices"
+
+// A lease without an in-sync set is that of a new group, or it has lost its state. A node cannot tell which, because
+// its own disk may be lost, too. If an empty node led at once, the others would have to give up their messages.
+//
+// So a first leader takes the steps of any take-over, with all nodes that it knows: each of them must answer, and it
+// copies the best of their logs. Only if all logs are empty does it begin a new one.
+
+// mayFound reports whether the node may lead although the lease has no in-sync set. A node with a log needs the list of
+// all nodes for that, because its own state may be too old to know them.
+func (c *Core) mayFound() bool {
+	return c.config.Init && (len(c.state.Epochs) == 0 || len(c.config.Peers) > 0)
+}
+
+// LacksSet reports whether the lease has no in-sync set, as far as the node knows. Only then does it need
+// Observed.Neighbours.
+func (c *Core) LacksSet() bool { return len(c.election.cluster.InSync) == 0 }
+
+// addPeers lets the take-over of a first leader count all nodes that the options and the voters name.
+func (c *Core) addPeers() {
+	for _, address := range slices.Concat(c.config.Peers, c.seen.Neighbours) {
+		if address != c.config.Address && c.contactAt(address) == nil {
+			c.contacts = append(c.contacts, contact{address: address})
+		}
+	}
+}
+
+// listedNodes returns the size of the group by Config.Peers. The first leader is the only member of its in-sync set, and
+// would otherwise acknowledge messages alone until the others have joined.
+func (c *Core) listedNodes() int {
+	nodes := 1
+	for _, address := range c.config.Peers {
+		if address != c.config.Address && !c.state.Removals.has("", address) {
+			nodes++
+		}
+	}
+	return nodes
+}
