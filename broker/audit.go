@@ -12,8 +12,8 @@ import (
 	"github.com/warmlog/warmlog/internal/base/logqueue"
 	"github.com/warmlog/warmlog/internal/broker/accounts"
 	"github.com/warmlog/warmlog/internal/broker/config"
-	"github.com/warmlog/warmlog/internal/broker/groupstate"
-	"github.com/warmlog/warmlog/internal/broker/purge"
+	"github.com/warmlog/warmlog/internal/node/groupstate"
+	"github.com/warmlog/warmlog/internal/node/purge"
 )
 
 // audited has the administrative requests, which the broker logs with their user. They remove or skip messages, or

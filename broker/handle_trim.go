@@ -8,7 +8,7 @@ import (
 	"github.com/warmlog/warmlog/broker/internal/protocol"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/base/logqueue"
-	"github.com/warmlog/warmlog/internal/broker/purge"
+	"github.com/warmlog/warmlog/internal/node/purge"
 	"github.com/warmlog/warmlog/internal/store/readers"
 	"github.com/warmlog/warmlog/internal/store/work"
 )

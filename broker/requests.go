@@ -3,8 +3,8 @@ package broker
 import (
 	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/broker/groupstate"
-	"github.com/warmlog/warmlog/internal/broker/purge"
+	"github.com/warmlog/warmlog/internal/node/groupstate"
+	"github.com/warmlog/warmlog/internal/node/purge"
 )
 
 // requestType describes the requests with one code.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog/internal/base/wake"
-	"github.com/warmlog/warmlog/internal/broker/groupstate"
+	"github.com/warmlog/warmlog/internal/node/groupstate"
 )
 
 // useMaster is [brokerFlags.use] for a command that changes the whole group. It follows from a slave to its master.

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/broker/groupstate"
+	"github.com/warmlog/warmlog/internal/node/groupstate"
 )
 
 // serveState returns the address of a broker that reports a state, and must get no other request.

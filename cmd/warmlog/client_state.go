@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/broker/groupstate"
+	"github.com/warmlog/warmlog/internal/node/groupstate"
 )
 
 // haStatus is the answer to GET_BROKER_HA_STATUS. A broker of RocketMQ sends no Own.

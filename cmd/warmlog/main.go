@@ -7,7 +7,7 @@
 // a store, ignore SIGHUP and outlast the reader of their log: see log.go.
 //
 // Each command has a file of its own. The commands that work at a running broker talk to it through the files
-// client*.go. The state that they show is defined in internal/broker/groupstate.
+// client*.go. The state that they show is defined in internal/node/groupstate.
 package main
 
 import (

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/broker/groupstate"
+	"github.com/warmlog/warmlog/internal/node/groupstate"
 )
 
 func (a *app) removeNode() *cobra.Command {

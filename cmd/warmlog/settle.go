@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/base/wake"
-	"github.com/warmlog/warmlog/internal/broker/groupstate"
+	"github.com/warmlog/warmlog/internal/node/groupstate"
 )
 
 // A promotion, or a change of the number of slaves, begins an epoch, and all slaves connect again. In that moment the

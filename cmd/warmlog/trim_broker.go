@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/warmlog/warmlog/broker/remoting"
-	"github.com/warmlog/warmlog/internal/broker/purge"
+	"github.com/warmlog/warmlog/internal/node/purge"
 )
 
 // trimAtBroker has a running broker carry out a request.

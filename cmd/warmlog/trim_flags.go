@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/warmlog/warmlog/internal/broker/purge"
 	"github.com/warmlog/warmlog/internal/broker/typed"
+	"github.com/warmlog/warmlog/internal/node/purge"
 )
 
 // trimFlags are the flags of trim.

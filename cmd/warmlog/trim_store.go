@@ -10,10 +10,10 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/broker/acl"
-	"github.com/warmlog/warmlog/internal/broker/purge"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/internal/node/offsets"
+	"github.com/warmlog/warmlog/internal/node/purge"
 	"github.com/warmlog/warmlog/progress"
 )
 

@@ -1,5 +1,5 @@
 // Package purge selects messages of one topic, and trims its queues. The command trim runs it on a stopped store, and a
-// broker runs it for that command, so both select alike.
+// broker or an embedded node runs it for that command, so all select alike.
 //
 // Invariant: the ends of all selected queues are read before the first trim, and no queue is trimmed beyond that end.
 // So a message that arrives during the trims stays.
@@ -27,7 +27,7 @@ type Purge struct {
 	store    *warmlog.Store
 	request  Request
 	queues   []selected // sorted by id
-	segments []warmlog.SegmentInfo
+	segments []int64    // the physical offsets at which they begin
 }
 
 // selected is a queue with its end at the time of the selection.
@@ -49,7 +49,10 @@ func Select(ctx context.Context, store *warmlog.Store, r Request) (*Purge, error
 	if err != nil {
 		return nil, err
 	}
-	p := &Purge{store: store, request: r, segments: store.Segments()}
+	p := &Purge{store: store, request: r}
+	for _, s := range store.Segments() {
+		p.segments = append(p.segments, s.From)
+	}
 	var longest selected
 	for _, id := range ids {
 		q := selected{id: id}
@@ -98,9 +101,28 @@ var errNotBegun = errors.New("not begun")
 // Run trims the queues, unless the request is a dry run. A corrupt queue does not keep the others from being trimmed.
 // After any other error Run begins no further queue, because each would wait for the same disk or slaves.
 func (p *Purge) Run(ctx context.Context) *Result {
-	queues, errs := make([]Queue, len(p.queues)), slices.Repeat([]error{errNotBegun}, len(p.queues))
-	_ = tasks.Each(len(p.queues), concurrency, func(i int) error { // errs has its error
-		if queues[i], errs[i] = p.trimQueue(ctx, p.queues[i]); errors.Is(errs[i], warmlog.ErrCorrupt) {
+	return runEach(p.ids(), func(i int) (Queue, error) {
+		q, below, err := p.measure(ctx, p.queues[i])
+		if err != nil || p.request.DryRun {
+			return q, err
+		}
+		// Also without a message to trim: a repetition waits until the earlier trim is confirmed.
+		return q, p.store.Trim(ctx, p.request.Topic, q.ID, below)
+	})
+}
+
+func (p *Purge) ids() (ids []int32) {
+	for _, q := range p.queues {
+		ids = append(ids, q.id)
+	}
+	return ids
+}
+
+// runEach calls a function with the index of each id, as [Purge.Run] describes.
+func runEach(ids []int32, run func(i int) (Queue, error)) *Result {
+	queues, errs := make([]Queue, len(ids)), slices.Repeat([]error{errNotBegun}, len(ids))
+	_ = tasks.Each(len(ids), concurrency, func(i int) error { // errs has its error
+		if queues[i], errs[i] = run(i); errors.Is(errs[i], warmlog.ErrCorrupt) {
 			return nil
 		}
 		return errs[i]
@@ -115,32 +137,27 @@ func (p *Purge) Run(ctx context.Context) *Result {
 		if r.Failed == nil { // queues begin in order, so this one has an error of its own
 			r.Failure = err.Error()
 		}
-		r.Failed = append(r.Failed, p.queues[i].id)
+		r.Failed = append(r.Failed, ids[i])
 	}
 	return r
 }
 
-func (p *Purge) trimQueue(ctx context.Context, s selected) (q Queue, err error) {
+// measure returns the result that the trim of a queue will have, and the offset for that trim.
+func (p *Purge) measure(ctx context.Context, s selected) (q Queue, below int64, err error) {
 	topic := p.request.Topic
 	end, err := p.store.QueueEnd(ctx, topic, s.id)
 	if err != nil {
-		return q, err
+		return q, 0, err
 	}
 	// A trim also hides the messages of a slave.
 	first, err := parts.Of(p.store).History.First(ctx, topic, s.id, 0, history.Anywhere, history.AskOnce)
 	if err != nil {
-		return q, err
+		return q, 0, err
 	}
-	below, err := p.firstToKeep(ctx, s)
-	if err != nil {
-		return q, err
+	if below, err = p.firstToKeep(ctx, s); err != nil {
+		return q, 0, err
 	}
-	q = Queue{ID: s.id, Trimmed: max(0, below-first), MinOffset: max(first, below), MaxOffset: end}
-	if p.request.DryRun {
-		return q, nil
-	}
-	// Also without a message to trim: a repetition waits until the earlier trim is confirmed.
-	return q, p.store.Trim(ctx, topic, s.id, below)
+	return Queue{ID: s.id, Trimmed: max(0, below-first), MinOffset: max(first, below), MaxOffset: end}, below, nil
 }
 
 // firstToKeep returns the offset below which the request selects the messages of a queue.
@@ -165,14 +182,35 @@ func (p *Purge) DeleteSegments(ctx context.Context, r *Result) {
 	if p.request.DryRun || r.Failure != "" {
 		return
 	}
-	if _, err := p.store.Retain(ctx); err != nil {
-		r.Failure = "the messages are trimmed, but their segments cannot be deleted: " + err.Error()
+	r.addRetention(p.segments, Retain(ctx, p.store))
+}
+
+// Retention is the state of a log after [Retain].
+type Retention struct {
+	Start   int64  `json:"start"`             // physical offset
+	KeptBy  string `json:"keptBy,omitempty"`  // see warmlog.Stats
+	Failure string `json:"failure,omitempty"` // why segments were not deleted
+}
+
+// Retain deletes the segments that trims have freed.
+func Retain(ctx context.Context, store *warmlog.Store) (r Retention) {
+	if _, err := store.Retain(ctx); err != nil {
+		r.Failure = err.Error()
 	}
-	start, _ := p.store.Bounds() // Retain does not return the segments that the background has deleted meanwhile
-	for _, s := range p.segments {
-		if s.From < start {
+	r.Start, _ = store.Bounds() // Retain does not return the segments that the background has deleted meanwhile
+	r.KeptBy = store.Stats().KeptBy
+	return r
+}
+
+// addRetention counts the segments that have gone, given the beginnings of the former ones.
+func (r *Result) addRetention(segments []int64, after Retention) {
+	if after.Failure != "" {
+		r.Failure = "the messages are trimmed, but their segments cannot be deleted: " + after.Failure
+	}
+	for _, from := range segments {
+		if from < after.Start {
 			r.DeletedSegments++
 		}
 	}
-	r.KeptBy = p.store.Stats().KeptBy
+	r.KeptBy = after.KeptBy
 }

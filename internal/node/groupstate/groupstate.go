@@ -1,5 +1,5 @@
-// Package groupstate describes a broker group as one of its brokers sees it. The broker adds a [State] to its answer
-// to GET_BROKER_HA_STATUS, and the command status prints that.
+// Package groupstate describes a group as one of its brokers or embedded nodes sees it. The command status prints a
+// [State]. A broker adds it to its answer to GET_BROKER_HA_STATUS, and a node sends it through package operate.
 //
 // Invariant: the JSON of a State is also the output of that command, so members are only added.
 package groupstate
@@ -16,7 +16,7 @@ const (
 // State is the state of a broker, and of its links with the others.
 type State struct {
 	Cluster string `json:"cluster"`
-	Broker  string `json:"broker"`         // the name that the group shares
+	Broker  string `json:"broker"`         // the name that the group shares; empty at an embedded node
 	Node    string `json:"node,omitempty"` // its name in replication
 	Role    Role   `json:"role"`
 	Epoch   int64  `json:"epoch"`
