@@ -34,9 +34,9 @@ func (e event) sendTo(ctx context.Context, address string) (status int, answer s
 	return call(ctx, "POST", fmt.Sprintf("%s?version=%d&id=%s", streamURL(address, e.stream), e.version, e.id), e.id)
 }
 
-// send repeats the append of an event at both nodes until one accepts or rejects it, or ctx ends.
-func (e event) send(ctx context.Context, p *pair) (status int, answer string) {
-	for at := 0; ctx.Err() == nil; at = 1 - at {
+// send repeats the append of an event at the nodes in turn until one accepts or rejects it, or ctx ends.
+func (e event) send(ctx context.Context, p *trio) (status int, answer string) {
+	for at := e.version % len(p.http); ctx.Err() == nil; at = (at + 1) % len(p.http) {
 		status, answer = e.sendTo(ctx, p.http[at])
 		if status != 0 && status != http.StatusServiceUnavailable {
 			break
@@ -46,11 +46,11 @@ func (e event) send(ctx context.Context, p *pair) (status int, answer string) {
 	return status, answer
 }
 
-func TestEventStoreKeepsEachEventOnceAcrossKillsAndAPromotion(t *testing.T) {
+func TestEventStoreKeepsEachEventOnceAcrossKills(t *testing.T) {
 	long.Slow(t)
 	t.Parallel()
 	const streams, writers = 2, 4 // the writers of a stream compete for each version
-	p := startPair(t, "eventstore")
+	p := startTrio(t, "eventstore")
 	var (
 		acknowledged     [writers][]event
 		count, conflicts atomic.Int64
@@ -116,7 +116,7 @@ func TestEventStoreKeepsEachEventOnceAcrossKillsAndAPromotion(t *testing.T) {
 }
 
 // reread returns the version of an event's stream, as far as a node shows it. That can be out of date.
-func (e event) reread(ctx context.Context, p *pair) (version int) {
+func (e event) reread(ctx context.Context, p *trio) (version int) {
 	for _, address := range p.http {
 		if status, list := call(ctx, "GET", streamURL(address, e.stream), ""); status == http.StatusOK {
 			version = max(version, strings.Count(list, "\n"))
@@ -125,9 +125,8 @@ func (e event) reread(ctx context.Context, p *pair) (version int) {
 	return version
 }
 
-// fillStreams lets 64 writers add some events to each of a number of new streams. The master must accept every request.
-func fillStreams(t testing.TB, p *pair, streams, events int) {
-	post(t, p.http[0]+"/streams/first?version=0&id=first", "") // waits for the slave
+// fillStreams lets 64 writers add some events to each of a number of new streams. Each node must accept every request.
+func fillStreams(t testing.TB, p *trio, streams, events int) {
 	var next atomic.Int64
 	var writers sync.WaitGroup
 	for range 64 {
@@ -135,7 +134,7 @@ func fillStreams(t testing.TB, p *pair, streams, events int) {
 			for stream := int(next.Add(1) - 1); stream < streams && !t.Failed(); stream = int(next.Add(1) - 1) {
 				for version := range events {
 					e := event{stream, version, fmt.Sprint(stream, "-", version)}
-					if status, answer := e.sendTo(t.Context(), p.http[0]); status != http.StatusOK {
+					if status, answer := e.sendTo(t.Context(), p.http[(stream+version)%3]); status != http.StatusOK {
 						t.Errorf("%+v: status %d, %s", e, status, answer)
 					}
 				}
@@ -161,10 +160,10 @@ func TestEventStoreKeepsAVersionForEachStreamOfAQueue(t *testing.T) {
 	long.Slow(t)
 	t.Parallel()
 	const streams, events = 200, 3
-	p := startPair(t, "eventstore")
+	p := startTrio(t, "eventstore")
 	fillStreams(t, p, streams, events)
 	for stream := range streams {
-		awaitStream(t, p.http[stream%2], stream, events)
+		awaitStream(t, p.http[stream%3], stream, events)
 	}
 	for _, c := range []struct {
 		event
@@ -175,9 +174,9 @@ func TestEventStoreKeepsAVersionForEachStreamOfAQueue(t *testing.T) {
 		{event{7, events + 1, "early"}, 0, http.StatusConflict},
 		{event{streams, 1, "unknown"}, 0, http.StatusConflict},
 		{event{7, -1, "negative"}, 0, http.StatusBadRequest},
-		{event{7, events, "slave"}, 1, http.StatusServiceUnavailable},
-		{event{7, events + 1, "early"}, 1, http.StatusServiceUnavailable}, // the slave may only be behind
-		{event{7, events, "7-3"}, 0, http.StatusOK},
+		{event{7, events, "7-3"}, 1, http.StatusOK},
+		{event{7, events, "7-3"}, 2, http.StatusOK}, // a retry at another node
+		{event{7, events, "late"}, 0, http.StatusConflict},
 	} {
 		if status, answer := c.sendTo(t.Context(), p.http[c.node]); status != c.status {
 			t.Errorf("%+v: status %d, %s", c, status, answer)
@@ -189,13 +188,14 @@ func TestEventStoreKeepsAVersionForEachStreamOfAQueue(t *testing.T) {
 	}
 }
 
-// BenchmarkEventStore creates streams with one event each. It also reports the master's memory, and the time from its
-// kill until it accepts an event again.
+// BenchmarkEventStore creates streams with one event each. It also reports the memory of a node, and the time from
+// its kill until it accepts an event again.
 func BenchmarkEventStore(b *testing.B) {
 	transport := http.DefaultTransport.(*http.Transport)
 	defer func(before int) { transport.MaxIdleConnsPerHost = before }(transport.MaxIdleConnsPerHost)
 	transport.MaxIdleConnsPerHost = 64
-	p := startPair(b, "eventstore")
+	p := startTrio(b, "eventstore")
+	post(b, p.http[0]+"/streams/first?version=0&id=first", "") // waits for the election
 	b.ResetTimer()
 	fillStreams(b, p, b.N, 1)
 	b.StopTimer()

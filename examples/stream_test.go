@@ -40,8 +40,8 @@ func (in *streamInput) release(events int) {
 
 // produce starts a producer of the events "KEY NUMBER", and returns the count of those that were acknowledged. It
 // always has the same name and input.
-func (p *pair) produce() (acknowledged func() int, kill func()) {
-	cmd := exec.Command(p.program, "-produce", "test", p.http[0], p.http[1])
+func (p *trio) produce() (acknowledged func() int, kill func()) {
+	cmd := exec.Command(p.program, "-produce", "test", p.http[0], p.http[1], p.http[2])
 	pipe, err := cmd.StdinPipe()
 	must(p.t, err)
 	input := &streamInput{pipe: pipe}
@@ -50,21 +50,21 @@ func (p *pair) produce() (acknowledged func() int, kill func()) {
 	return func() int { return len(input.lines()) }, run(p.t, cmd)
 }
 
-// printedEvents returns the numbers of the printed events by partition and offset. It checks that each run of a node
-// has printed its events in order, and has repeated at most one batch.
-func (p *pair) printedEvents() map[int32]map[int64]int {
+// printedEvents returns the numbers of the printed events by partition and offset. It checks that each change of the
+// master has repeated at most one batch. Such a change begins a new series of consecutive offsets.
+func (p *trio) printedEvents() map[int32]map[int64]int {
 	const maxBatch = 32
-	partitions := map[int32]map[int64]int{}
+	partitions, series, repeated := map[int32]map[int64]int{}, map[int32]int{}, map[int32]int{}
 	for _, printed := range p.outputs {
-		next, repeated := map[int32]int64{}, map[int32]int{}
+		next := map[int32]int64{}
 		for _, line := range printed.lines() {
 			var partition int32
 			var offset int64
 			var key, number int
 			_, err := fmt.Sscanf(line, `%d %d "key%d %d"`, &partition, &offset, &key, &number)
 			must(p.t, err)
-			if want, ok := next[partition]; ok && offset != want {
-				p.t.Fatalf("a node prints %s, want the offset %d", line, want)
+			if want, ok := next[partition]; !ok || offset != want {
+				series[partition]++
 			}
 			next[partition] = offset + 1
 			if partitions[partition] == nil {
@@ -75,17 +75,19 @@ func (p *pair) printedEvents() map[int32]map[int64]int {
 			} else if ok {
 				repeated[partition]++
 			}
-			if len(repeated) > 1 || repeated[partition] > maxBatch {
-				p.t.Fatalf("a node repeats more than a batch; by partition: %v", repeated)
-			}
 			partitions[partition][offset] = number
+		}
+	}
+	for partition, count := range repeated {
+		if count > maxBatch*(series[partition]-1) {
+			p.t.Fatalf("partition %d repeats %d events in %d series", partition, count, series[partition])
 		}
 	}
 	return partitions
 }
 
-// awaitTrims waits until the promoted node has printed and trimmed all events.
-func (p *pair) awaitTrims() {
+// awaitTrims waits until all events are printed and trimmed.
+func (p *trio) awaitTrims() {
 	store := storetest.Open(p.t, p.dirs[1], warmlog.Options{ReadOnly: true})
 	for partition := range p.printedEvents() {
 		waitfor.State(p.t, "the trim of all events", func() ([2]int64, bool) {
@@ -95,10 +97,10 @@ func (p *pair) awaitTrims() {
 	}
 }
 
-func TestStreamKeepsEachEventOnceAcrossKillsAndAPromotion(t *testing.T) {
+func TestStreamKeepsEachEventOnceAcrossKills(t *testing.T) {
 	long.Slow(t)
 	t.Parallel()
-	p := startPair(t, "stream")
+	p := startTrio(t, "stream")
 	acknowledged, kill := p.produce()
 	p.crash(acknowledged)
 	kill()
@@ -118,8 +120,7 @@ func TestStreamKeepsEachEventOnceAcrossKillsAndAPromotion(t *testing.T) {
 		}
 		return count, count >= again()
 	})
-	p.kill[0]()
-	p.kill[1]()
+	p.killAll()
 	store := storetest.Open(t, p.dirs[1], warmlog.Options{ReadOnly: true})
 	seen := map[int]bool{}
 	for partition, numbers := range p.printedEvents() {

@@ -1,17 +1,15 @@
-// Eventstore keeps named streams of events on two nodes, one stream for each entity. The version of a stream is the
+// Eventstore keeps named streams of events on three nodes, one stream for each entity. A stream's version is the
 // number of its events. Millions of streams share a few queues: each event has the key "name/version", and the store's
 // key index finds it. So the program keeps no table of streams, and reads nothing at its start.
 //
-//	eventstore -dir a -http 127.0.0.1:8001 -ha 127.0.0.1:9001
-//	eventstore -dir b -http 127.0.0.1:8002 -ha 127.0.0.1:9002 -master 127.0.0.1:9001
+//	eventstore -dir a -http 127.0.0.1:8001 -self 127.0.0.1:9001 -peers 127.0.0.1:9001,127.0.0.1:9002,127.0.0.1:9003
 //
 //	POST /streams/{name}?version=V&id=ID   append the body if the stream has V events, and return its new version
-//	GET  /streams/{name}                   list the events; any node answers
-//	POST /promote                          make this node the master
+//	GET  /streams/{name}                   list the events that this node has
 //
 // After status 409 another writer was first: read the stream, and decide again. After status 503, or without an answer,
-// send the same request again, to either node and at any later time. Its id ensures that it succeeds if the first one
-// was stored.
+// send the same request again, to any node and at any later time. Its id ensures that it succeeds if the first one was
+// stored.
 package main
 
 import (
@@ -28,14 +26,15 @@ import (
 	"os"
 	"os/signal"
 	"strconv"
+	"strings"
 	"sync"
 	"syscall"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/cluster"
 	"github.com/warmlog/warmlog/examples/httpguard"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
-	"github.com/warmlog/warmlog/replication"
 )
 
 const (
@@ -48,29 +47,20 @@ var errVersion = errors.New("the stream has another version")
 func main() {
 	dir := flag.String("dir", "events", "directory of the store")
 	address := flag.String("http", "127.0.0.1:8001", "address for clients, which are not authenticated")
-	ha := flag.String("ha", "127.0.0.1:9001", "address for the other node; on a network, both need $REPLICATION_SECRET")
-	master := flag.String("master", "", "-ha of the master; empty: this node is the master")
+	self := flag.String("self", "127.0.0.1:9001", "address for the other nodes; on a network, all need $SECRET")
+	peers := flag.String("peers", "", "-self of all nodes, separated by commas; empty: this node is alone")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 
-	options := node.Options{ClientAddress: *address, Replication: replication.Options{Listen: *ha, Acks: 1}}
-	options.Replication.Secret = []byte(os.Getenv("REPLICATION_SECRET"))
-	if *master != "" {
-		options.Replication.Master = replication.At(*master)
-	}
-	n, err := node.Open(ctx, *dir, options)
+	options := cluster.Options{Self: *self, Peers: strings.Split(*peers, ","), Secret: []byte(os.Getenv("SECRET"))}
+	n, err := cluster.Open(ctx, *dir, options)
 	if err != nil {
 		log.Fatal(err)
 	}
 	s := &server{node: n}
 	http.HandleFunc("POST /streams/{name}", s.post)
 	http.HandleFunc("GET /streams/{name}", s.list)
-	http.HandleFunc("POST /promote", func(w http.ResponseWriter, r *http.Request) {
-		if err := n.Promote(r.Context(), false); err != nil {
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
-		}
-	})
 	go func() { log.Fatal(http.ListenAndServe(*address, httpguard.Handler(*address, http.DefaultServeMux))) }()
 	<-ctx.Done()
 	if err := n.Close(); err != nil {
@@ -80,7 +70,7 @@ func main() {
 
 type server struct {
 	node *node.Node
-	// writing lets the writers of a queue take turns, so that they do not spoil each other's expected ends.
+	// writing lets this node's writers of a queue take turns, so that they do not spoil each other's expected ends.
 	writing [queues]sync.Mutex
 }
 
@@ -93,7 +83,7 @@ func (s *server) post(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	switch err := s.append(r.Context(), r.PathValue("name"), version, id, body); {
-	case err == nil: // both nodes have the event, from this request or an earlier one with its id
+	case err == nil: // two nodes have the event, from this request or an earlier one with its id
 		fmt.Fprint(w, version+1)
 	case errors.Is(err, errVersion):
 		http.Error(w, err.Error(), http.StatusConflict)
@@ -105,40 +95,48 @@ func (s *server) post(w http.ResponseWriter, r *http.Request) {
 }
 
 // append adds an event to a stream that has a version.
-//
-// Searches miss the events that wait for the slave, and those that an outdated node lacks. So append reads the end of
-// the queue first, and expects that end: Put succeeds only if the searches have missed nothing.
 func (s *server) append(ctx context.Context, name string, version uint64, id string, body []byte) error {
 	queue := int32(crc32.ChecksumIEEE([]byte(name)) % queues)
-	s.writing[queue].Lock()
-	defer s.writing[queue].Unlock()
-	end, err := s.node.Store().QueueEnd(ctx, topic, queue)
-	if err != nil && !errors.Is(err, warmlog.ErrUnknownQueue) { // a new queue ends at 0
-		return err
-	}
-	atEnd := warmlog.PutOptions{ExpectedEnd: &end}
-
-	switch next, err := s.find(ctx, name, version+1); {
-	case err != nil:
-		return err
-	case next != nil && string(next.Property("id")) == id:
-		return nil
-	case next != nil:
-		return errVersion
-	}
-	if version > 0 {
-		switch last, err := s.find(ctx, name, version); {
-		case err != nil:
-			return err
-		case last == nil: // the writer is wrong, or this node is behind: only in the first case can it append a probe
-			_, err := s.node.Put(ctx, atEnd, &message.Message{Topic: topic, QueueID: queue})
-			return cmp.Or(err, errVersion)
-		}
-	}
 	event := &message.Message{Topic: topic, QueueID: queue, Keys: key(name, version+1), Body: body}
 	event.Properties = []message.Property{{Name: "id", Value: id}}
-	_, err = s.node.Put(ctx, atEnd, event)
-	return err
+	s.writing[queue].Lock()
+	defer s.writing[queue].Unlock()
+	for {
+		if err := s.node.Sync(ctx); err != nil { // the searches then find the events that other nodes have taken
+			return err
+		}
+		// Another node can add an event during the searches. Put succeeds only if the queue still has this end.
+		end, err := s.node.Store().QueueEnd(ctx, topic, queue)
+		if err != nil && !errors.Is(err, warmlog.ErrUnknownQueue) { // a new queue ends at 0
+			return err
+		}
+		if isStored, err := s.check(ctx, name, version, id); isStored || err != nil {
+			return err
+		}
+		_, err = s.node.Put(ctx, warmlog.PutOptions{ExpectedEnd: &end}, event)
+		if !errors.Is(err, warmlog.ErrConflict) {
+			return err
+		}
+	}
+}
+
+// check returns errVersion unless a stream has a version, or the event after that version has an id.
+func (s *server) check(ctx context.Context, name string, version uint64, id string) (isStored bool, _ error) {
+	switch next, err := s.find(ctx, name, version+1); {
+	case err != nil:
+		return false, err
+	case next != nil && string(next.Property("id")) == id:
+		return true, nil
+	case next != nil:
+		return false, errVersion
+	case version == 0:
+		return false, nil
+	}
+	last, err := s.find(ctx, name, version)
+	if last == nil {
+		return false, cmp.Or(err, errVersion)
+	}
+	return false, err
 }
 
 func (s *server) list(w http.ResponseWriter, r *http.Request) {

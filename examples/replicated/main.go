@@ -7,11 +7,8 @@
 //	GET  /log/{from}   stream the entries from an offset on; any node answers
 //	POST /promote      make this node the master
 //
-// It replicates a bare log, whose readers keep their own positions. For consumer groups, reads from slaves and clients
-// that find the master, use package node instead: see examples/httpbroker.
-//
-// To elect the master automatically, set replication.Options.Lease: see the example of package raftlease, and the last
-// step of docs/tutorial.md.
+// It replicates a bare log, whose readers keep their own positions, and an operator replaces its master. For nodes that
+// do so themselves, and that all take appends, use package cluster instead: see examples/service.
 package main
 
 import (

@@ -1,15 +1,14 @@
-// Stream is a partitioned stream on two nodes. The master prints each event, and trims the events that it has printed.
+// Stream is a partitioned stream on three nodes. Each node takes events. One of them prints each event, and trims the
+// events that it has printed.
 //
-//	stream -dir a -http 127.0.0.1:8001 -ha 127.0.0.1:9001
-//	stream -dir b -http 127.0.0.1:8002 -ha 127.0.0.1:9002 -master 127.0.0.1:9001
-//	stream -produce import-1 127.0.0.1:8001 127.0.0.1:8002 <events.txt
+//	stream -dir a -http 127.0.0.1:8001 -self 127.0.0.1:9001 -peers 127.0.0.1:9001,127.0.0.1:9002,127.0.0.1:9003
+//	stream -produce import-1 127.0.0.1:8001 127.0.0.1:8002 127.0.0.1:8003 <events.txt
 //
 //	POST /events?id=ID             append the body, unless an event has that id; its first word selects the partition
 //	POST /batches?name=N&first=1   the same for each line of the body, with the ids N/1, N/2 and so on, and one sync
-//	POST /promote                  make this node the master
 //
-// Each event is stored once, and events with the same first word keep their order. A kill or a promotion prints at most
-// one batch again, with the same offsets.
+// Each event is stored once, and events with the same first word keep their order. A kill prints at most one batch
+// again, with the same offsets.
 package main
 
 import (
@@ -25,14 +24,15 @@ import (
 	"os"
 	"os/signal"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/cluster"
 	"github.com/warmlog/warmlog/examples/httpguard"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
-	"github.com/warmlog/warmlog/replication"
 )
 
 const (
@@ -44,8 +44,8 @@ const (
 func main() {
 	dir := flag.String("dir", "stream", "directory of the store")
 	address := flag.String("http", "127.0.0.1:8001", "address for clients, which are not authenticated")
-	ha := flag.String("ha", "127.0.0.1:9001", "address for the other node; on a network, both need $REPLICATION_SECRET")
-	master := flag.String("master", "", "-ha of the master; empty: this node is the master")
+	self := flag.String("self", "127.0.0.1:9001", "address for the other nodes; on a network, all need $SECRET")
+	peers := flag.String("peers", "", "-self of all nodes, separated by commas; empty: this node is alone")
 	producer := flag.String("produce", "", "send the input under this unique `name` to the nodes in the arguments")
 	flag.Parse()
 	if *producer != "" {
@@ -55,20 +55,13 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 
-	options := node.Options{ClientAddress: *address, Replication: replication.Options{Listen: *ha, Acks: 1}}
-	options.Store.Deduplication.Window = 2 * retryFor
-	options.Store.Retention = warmlog.Retention{TrimConsumed: []string{topic}, Interval: time.Second}
-	options.Replication.Secret = []byte(os.Getenv("REPLICATION_SECRET"))
-	if *master != "" {
-		options.Replication.Master = replication.At(*master)
-	}
-	n, err := node.Open(ctx, *dir, options)
+	options := cluster.Options{Self: *self, Peers: strings.Split(*peers, ","), Secret: []byte(os.Getenv("SECRET"))}
+	options.Node.Store.Deduplication.Window = 2 * retryFor
+	options.Node.Store.Retention = warmlog.Retention{TrimConsumed: []string{topic}, Interval: time.Second}
+	n, err := cluster.Open(ctx, *dir, options)
 	check(err)
 	http.HandleFunc("POST /events", func(w http.ResponseWriter, r *http.Request) { answer(w, store(n, r)) })
 	http.HandleFunc("POST /batches", func(w http.ResponseWriter, r *http.Request) { answer(w, storeBatch(n, r)) })
-	http.HandleFunc("POST /promote", func(w http.ResponseWriter, r *http.Request) {
-		answer(w, n.Promote(r.Context(), false))
-	})
 	handler := httpguard.Handler(*address, http.MaxBytesHandler(http.DefaultServeMux, maxRequest))
 	go func() { check(http.ListenAndServe(*address, handler)) }()
 	if err := consume(ctx, n); !errors.Is(err, context.Canceled) {

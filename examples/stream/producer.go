@@ -21,7 +21,7 @@ const (
 // produce sends each line of the input as an event, and prints its number once it is stored. The id of an event is the
 // name of the input and that number. So neither a retry nor a restart of the producer stores an event twice.
 //
-// Each request waits for the disks of both nodes. The lines that arrive meanwhile share the next one.
+// Each request waits for the disks of two nodes. The lines that arrive meanwhile share the next one.
 func produce(name string, nodes []string) error {
 	if len(nodes) == 0 {
 		return errors.New("-produce needs the addresses of the nodes as arguments")
@@ -33,7 +33,7 @@ func produce(name string, nodes []string) error {
 			lines <- input.Text()
 		}
 	}()
-	to, next := cluster{nodes: nodes}, 1
+	to, next := servers{nodes: nodes}, 1
 	for line := range lines {
 		batch, size := []string{line}, len(line)
 		for len(lines) > 0 && len(batch) < maxBatch && size < maxRequest/2 {
@@ -52,17 +52,17 @@ func produce(name string, nodes []string) error {
 	return input.Err()
 }
 
-// cluster has the addresses of the nodes.
-type cluster struct {
+// servers has the addresses of the nodes.
+type servers struct {
 	nodes []string
 	at    int // the node that has accepted the last request
 }
 
-// post repeats a request, at the nodes in turn, until one of them accepts it.
-func (c *cluster) post(path, body string) error {
+// post sends a request to any node. If that one is dead or cut off, it tries the others in turn.
+func (s *servers) post(path, body string) error {
 	client := http.Client{Timeout: 10 * time.Second}
-	for began := time.Now(); ; c.at = (c.at + 1) % len(c.nodes) {
-		answer, err := client.Post("http://"+c.nodes[c.at]+path, "text/plain", strings.NewReader(body))
+	for began := time.Now(); ; s.at = (s.at + 1) % len(s.nodes) {
+		answer, err := client.Post("http://"+s.nodes[s.at]+path, "text/plain", strings.NewReader(body))
 		if err == nil {
 			_ = answer.Body.Close()
 			if answer.StatusCode == http.StatusOK {

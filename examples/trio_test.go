@@ -22,58 +22,63 @@ func (o *output) lines() []string {
 	return lines[:len(lines)-1]
 }
 
-// pair is a master and its slave, of a program with the flags -dir, -http, -ha and -master, and the route /promote.
-type pair struct {
+// trio is three processes of a program with the flags -dir, -http, -self and -peers.
+type trio struct {
 	t       testing.TB
 	program string
-	dirs    [2]string
-	http    [2]string
-	ha      [2]string
-	kill    [2]func()
-	pids    [2]int
+	dirs    [3]string
+	http    [3]string
+	self    [3]string
+	kill    [3]func()
+	pids    [3]int
 	outputs []*output // of each run of a node
 }
 
-func startPair(t testing.TB, name string) *pair {
-	p := &pair{t: t, program: build(t, name)}
-	for i := range 2 {
-		p.dirs[i], p.http[i], p.ha[i] = t.TempDir(), testport.Address(t), testport.Address(t)
+func startTrio(t testing.TB, name string) *trio {
+	p := &trio{t: t, program: build(t, name)}
+	for i := range p.dirs {
+		p.dirs[i], p.http[i], p.self[i] = t.TempDir(), testport.Address(t), testport.Address(t)
 	}
-	p.start(0)
-	p.start(1)
+	p.startAll()
 	return p
 }
 
-// start runs a node, always with the same flags: a promotion outlasts them.
-func (p *pair) start(i int) {
-	cmd := exec.Command(p.program, "-dir", p.dirs[i], "-http", p.http[i], "-ha", p.ha[i])
-	if i == 1 {
-		cmd.Args = append(cmd.Args, "-master", p.ha[0])
-	}
+// start runs a node, always with the same flags, and returns once it listens.
+func (p *trio) start(i int) {
+	peers := strings.Join(p.self[:], ",")
+	cmd := exec.Command(p.program, "-dir", p.dirs[i], "-http", p.http[i], "-self", p.self[i], "-peers", peers)
 	printed := &output{}
 	cmd.Stdout, p.outputs = printed, append(p.outputs, printed)
 	p.kill[i] = run(p.t, cmd)
 	p.pids[i] = cmd.Process.Pid
+	testproc.AwaitListener(p.t, p.http[i])
 }
 
-// crash kills the master, then the slave, then the master for a promotion, and then both. Before each step and after
-// the last one, it waits until a count of acknowledged events has grown.
-func (p *pair) crash(acknowledged func() int) {
-	progress := func() { waitfor.AtLeast(p.t, "acknowledged events", acknowledged()+60, acknowledged) }
-	for i := range 2 {
+func (p *trio) startAll() {
+	for i := range p.dirs {
+		p.start(i)
+	}
+}
+
+func (p *trio) killAll() {
+	for _, kill := range p.kill {
+		kill()
+	}
+}
+
+// crash kills each node in turn, and then all of them. Before each step and after the last one, it waits until a count
+// of acknowledged events has grown. So two nodes must go on without the third.
+func (p *trio) crash(acknowledged func() int) {
+	progress := func() { waitfor.AtLeast(p.t, "acknowledged events", acknowledged()+40, acknowledged) }
+	for i, kill := range p.kill {
 		progress()
-		p.kill[i]()
+		kill()
+		progress()
 		p.start(i)
 	}
 	progress()
-	p.kill[0]()
-	post(p.t, p.http[1]+"/promote", "")
-	p.start(0)
-	progress()
-	p.kill[0]()
-	p.kill[1]()
-	p.start(0)
-	p.start(1)
+	p.killAll()
+	p.startAll()
 	progress()
 }
 
