@@ -32,7 +32,7 @@ func NewPublisher(n *node.Node) (*Publisher, error) {
 // Publish appends all messages or none to queue 0 of a topic, which does not have to exist. It returns once they are
 // as durable and replicated as the options of the node demand, or the context of the first message ends. It ignores a
 // context that has already ended, because the middleware Timeout ends that of each message when its handler returns.
-// Replication.AckTimeout then bounds the wait for the slaves.
+// Replication.AckTimeout then bounds the wait for the slaves, unless the node has Options.Forward.
 //
 // By default each call waits for a sync. The messages of one call share it, and so do concurrent calls.
 //
@@ -41,8 +41,9 @@ func NewPublisher(n *node.Node) (*Publisher, error) {
 // They are also stored while their subscription stops, and after Close, because a router closes a shared publisher
 // when the first of its handlers has stopped.
 //
-// The errors are those of [node.Node.Put]: a slave returns a [*node.NotMasterError]. If only the wait has failed, the
-// messages are stored, and a retry repeats them. UUID and metadata of a message can take 32 KiB.
+// The errors are those of [node.Node.Put]. With Options.Forward, which package cluster sets, Publish works at any node
+// and waits through a fail-over. Without it, a slave returns a [*node.NotMasterError]. If only the wait has failed, the
+// messages may be stored, and a retry repeats them. UUID and metadata of a message can take 32 KiB.
 func (p *Publisher) Publish(topic string, messages ...*message.Message) error {
 	var input *warmlog.Input
 	if len(messages) > 0 && messages[0] != nil {

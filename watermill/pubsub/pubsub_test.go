@@ -49,6 +49,22 @@ func TestPromotionLosesNothing(t *testing.T) {
 	})
 }
 
+func TestForwardingSlaveInitializesAndPublishes(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		master, slave := openPair(t, func(m *member) { m.options.Forward = true })
+		must(t, slave.subscriber(t, billing).SubscribeInitialize(topic))
+		if err := master.CreateTopic(t.Context(), node.Topic{Name: topic}); !errors.Is(err, node.ErrTopicExists) {
+			t.Errorf("the topic at the master: %v", err)
+		}
+		atMaster, atSlave := master.subscribe(t, billing), slave.subscribe(t, billing)
+		slave.publish(t, 0, 10)
+		master.publish(t, 10, 20)
+		atMaster.ack(0, 20)
+		atMaster.expectNothing()
+		atSlave.expectNothing()
+	})
+}
+
 func TestRestartContinuesAfterTheLastAck(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		m := newMember(t).open(t)

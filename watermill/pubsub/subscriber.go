@@ -113,7 +113,7 @@ func (s *Subscriber) Subscribe(ctx context.Context, topic string) (<-chan *messa
 }
 
 // SubscribeInitialize adds a topic with one queue to the catalogue of the node, unless it exists. Neither Publish nor
-// Subscribe needs that. A slave leaves it to its master, and returns nil.
+// Subscribe needs that. A slave without Options.Forward leaves it to its master, and returns nil.
 func (s *Subscriber) SubscribeInitialize(topic string) error {
 	if s.open.Err() != nil {
 		return errSubscriberClosed
