@@ -140,7 +140,7 @@ func (c *Core) standForElection() {
 	s, set := &c.state, c.election.cluster.InSync
 	switch {
 	case c.identity().indexIn(set) >= 0:
-		c.startElection(false)
+		c.startElection(c.resumesFounding())
 	case len(set) > 0:
 		c.noteProblem(slog.LevelInfo, ErrNotInSync)
 	case c.mayFound(), len(s.Epochs) > 0 && s.ownsLastEpoch() && !s.Elected:

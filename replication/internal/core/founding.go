@@ -14,9 +14,16 @@ func (c *Core) mayFound() bool {
 	return c.config.Init && (len(c.state.Epochs) == 0 || len(c.config.Peers) > 0)
 }
 
-// LacksSet reports whether the lease has no in-sync set, as far as the node knows. Only then does it need
-// Observed.Neighbours.
-func (c *Core) LacksSet() bool { return len(c.election.cluster.InSync) == 0 }
+// resumesFounding reports whether a member may be a first leader whose take-over has failed. Such a node has made
+// itself the only member when it took the lease, but has not led. Its log proves nothing, so it takes all steps again.
+func (c *Core) resumesFounding() bool {
+	cluster := &c.election.cluster
+	return c.mayFound() && len(cluster.InSync) == 1 && cluster.Epoch != c.state.Led.Number
+}
+
+// LacksSet reports whether the lease has no in-sync set that a leader has stored, as far as the node knows. Only then
+// does it need Observed.Neighbours.
+func (c *Core) LacksSet() bool { return len(c.election.cluster.InSync) == 0 || c.resumesFounding() }
 
 // addPeers lets the take-over of a first leader count all nodes that the options and the voters name.
 func (c *Core) addPeers() {
