@@ -121,10 +121,11 @@ func (n *node) start(force bool) {
 		n.loseTail()
 	}
 	n.isOld = n.isOld && !n.state.Bound // that release refuses the store, so the operator upgrades the node again
+	isFirst := n.index == 0 && !w.oracle.formed
 	config := core.Config{
 		Name: n.name, Address: n.address, Run: n.name + strconv.Itoa(w.unique()) + "-",
 		Machine: n.machine(), Flushed: n.options.flushed,
-		Elected: w.elected, Init: n.index == 0 && !w.oracle.formed, Master: n.index == 0, Force: force,
+		Elected: w.elected, Init: isFirst || w.peers != nil, Peers: w.peers, Master: n.index == 0, Force: force,
 		Acks: n.options.acks, DefaultAcks: n.options.defaultAcks, DeadAfter: n.options.deadAfter, MaxSlaves: maxNodes,
 		LeaseDropsAddresses: w.hasVoters, Unaware: n.isOld,
 	}

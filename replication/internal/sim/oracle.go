@@ -54,6 +54,8 @@ const (
 	Eligible Rule = "members stay eligible"
 	// Apart: a copy dials no address that it has only inherited from its original.
 	Apart Rule = "a copy leaves its original group alone"
+	// Founded: if the lease has no set, a node with the list of all nodes leads only with the records of each of them.
+	Founded Rule = "a first leader has the records of all listed nodes"
 	// Liveness: writes resume while nodes stay faulty, if enough members to vouch and Acks slaves are healthy.
 	Liveness Rule = "writes resume"
 	// Convergence: without faults, the nodes agree on one master and one log.
@@ -356,6 +358,7 @@ func (w *world) noteEpoch(p *process) {
 	if o.rolled { // a log without records gives way to another one
 		w.excuse(func(c confirmation) bool { return !p.has(c.at, c.id) && w.hasExpired(&c) })
 	}
+	w.checkFounding(p)
 	w.checkComplete(p.node)
 	w.checkLossless(p)
 	w.checkAdmission(p)

@@ -7,7 +7,8 @@
 //  2. Some nodes stay faulty. Writes must resume within a bound.
 //  3. All faults end. The nodes must agree on one master and one log.
 //
-// In each fourth history, copies of all stores then start at other addresses: see staging.go.
+// In each fourth history, copies of all stores then start at other addresses: see staging.go. In half of those
+// with a lease, the group is at last founded again: see founding.go.
 //
 // The rules of safety in oracle.go are checked after each step. A record stands for its bytes, and takes one unit of
 // the physical offset.
@@ -58,6 +59,10 @@ type world struct {
 	leaseDown  bool
 	hasVoters  bool     // see core.Config.LeaseDropsAddresses
 	originals  []string // the addresses of the nodes before their stores were copied
+	// peers are the Config.Peers of all nodes, once the group is founded again. heritage has their disks at that time,
+	// until a node leads.
+	peers    []string
+	heritage []disk
 	// bearers has the node of each member that the lease may have. Its name and address may belong to another one now.
 	bearers map[core.Member]*node
 	oracle  oracle
@@ -94,7 +99,7 @@ func Run(seed uint64, trace io.Writer) (_ Totals, err error) {
 		n.start(false)
 	}
 	w.every(writeInterval, w.produce)
-	for _, part := range []func(){w.formGroup, w.strike, w.resume, w.converge, w.stage} {
+	for _, part := range []func(){w.formGroup, w.strike, w.resume, w.converge, w.stage, w.refound} {
 		if w.failure == nil {
 			part()
 		}

@@ -34,6 +34,7 @@ const (
 	mixedReleases     Rare = "a record is confirmed in a group with two releases"
 	refusedRelease    Rare = "a node of release 0.7 runs beside a bound one"
 	movedGroup        Rare = "an elected group is closed, and goes on with copies of its stores"
+	emptyFounder      Rare = "a node with an empty disk founds a group whose other nodes have records"
 )
 
 // RareStates lists them.
@@ -41,7 +42,7 @@ var RareStates = []Rare{
 	lateLog, expiredLog, slaveRestarts, copyRestarts, oldBackup, remounted, otherAcks, inheritedRead,
 	acksRaised, acksLowered, acksRestored, inheritedLowering, reportedLoss, demoted,
 	olderTerm, byPromises, brokenPromise, movedLeader, reclaimed, removedNode, staleSet, electionLoses, movedGroup,
-	spareMember, laggingWinner, mixedReleases, refusedRelease,
+	spareMember, laggingWinner, mixedReleases, refusedRelease, emptyFounder,
 }
 
 // Totals count what histories have done.
