@@ -24,6 +24,7 @@ type appendBatch struct {
 	key      *batchKey               // nil: none
 	keys     dedup.Batch             // empty without deduplication
 	end      int64                   // physical offset that the append waits for, once it is written
+	isMarked bool                    // a record in buf names the call
 	buffered bool                    // acks writes the records, unless replicas wait for them
 	async    *acks.Ack               // of PutAsync, which waits for the batch; nil: the caller waits
 	admission
@@ -63,6 +64,7 @@ func (b *appendBatch) giveBack() {
 // dropRecords removes what an attempt to write has added.
 func (b *appendBatch) dropRecords() {
 	b.keys.Reset()
+	b.isMarked = false
 	clear(b.records)
 	clear(b.queues)
 	b.buf, b.ends, b.records, b.queues, b.replicas = b.buf[:0], b.ends[:0], b.records[:0], b.queues[:0], nil

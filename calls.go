@@ -17,14 +17,18 @@ import (
 // forwarded hides the call in [PutOptions].
 type forwarded = parts.CallAccess
 
-// markCall names the call of a batch in its last encoded record, which begins at an index of the buffer. The name in
-// the first record is enough, unless that record may be left out as a duplicate. So each record after one with a key
-// has the name, too.
-func (b *appendBatch) markCall(from int) error {
+// markCall names the call of a batch in the record of its next message, which begins at an index of the buffer.
+//
+// The name in the first record is enough, unless that record may be left out as a duplicate. So each record after one
+// with a key has the name, too. A record of the journal never has it, because a replay would take it for one of another
+// program: see work.IsJournalRecord.
+func (b *appendBatch) markCall(m *message.Message, from int) error {
 	index := len(b.ends)
-	if followsKey := index > 0 && b.keys.HasKeys() && b.keys.HasKey(index-1); index > 0 && !followsKey {
+	followsKey := index > 0 && b.keys.HasKeys() && b.keys.HasKey(index-1)
+	if isOfJournal := m.Topic == JournalTopic && m.QueueID == 0; isOfJournal || b.isMarked && !followsKey {
 		return nil
 	}
+	b.isMarked = true
 	var value [work.MaxCallBytes]byte
 	var ok bool
 	if b.buf, ok = framing.AddCall(b.buf, from, b.call.AppendTo(value[:0], index)); !ok {

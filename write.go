@@ -308,7 +308,7 @@ func (s *Store) encode(ctx context.Context, b *appendBatch, m *message.Message, 
 	from := len(b.buf)
 	b.buf = message.AppendRecord(b.buf, &given, s.options.StoreHost, withCRC)
 	if b.call.Session != 0 && withCRC {
-		if err := b.markCall(from); err != nil {
+		if err := b.markCall(m, from); err != nil {
 			return err
 		}
 	}

@@ -19,7 +19,7 @@
 //
 // If no node has its volume, the group cannot tell that from a first start, and begins empty. A volume that returns
 // afterwards is refused and left as it is, and its node reports the fault "refused". To go back to that volume, stop all
-// nodes, move the other directories away, and start them again.
+// nodes, move away the directories of the others and the folder "voter" of that volume, and start them again.
 //
 // # Changing the group
 //

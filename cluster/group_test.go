@@ -145,3 +145,11 @@ func (p *peer) has(want ...string) {
 		p.t.Errorf("%s has %d messages instead of %d: %.1000s", p.options.Self, len(got), len(want), fmt.Sprint(got))
 	}
 }
+
+// lose closes some nodes, and gives them empty disks.
+func (all peers) lose() {
+	for _, p := range all {
+		p.close()
+		p.wipe()
+	}
+}

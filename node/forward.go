@@ -37,6 +37,7 @@ func (n *Node) startCalls(forwards bool) {
 	calls.Handle(server, calls.DeleteGroup, func(ctx context.Context, _ *calls.Call, group *name) (calls.Value, error) {
 		return nil, workgroups.Delete(ctx, n.store, string(*group))
 	})
+	calls.Handle(server, calls.Operate, n.serveOperate)
 	jobs.Serve(server, n.store)
 }
 
@@ -58,7 +59,7 @@ type standby struct {
 
 // prepareCall opens the standby scheduler if a call needs one.
 func (n *Node) prepareCall(kind calls.Kind) error {
-	if !kind.NeedsScheduler() || journal.Find(n.store) != nil {
+	if !kind.NeedsScheduler() {
 		return nil
 	}
 	return n.openStandby()

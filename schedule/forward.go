@@ -30,7 +30,7 @@ func (t *timer) Code(c *calls.Codec) {
 func (s *Scheduler) serveCalls(server *calls.Server) {
 	calls.Handle(server, calls.AddTimer, func(ctx context.Context, c *calls.Call, t *timer) (_ calls.Value, err error) {
 		answer := &timer{}
-		if len(c.Stored) > 0 { // the record of the journal, and then the message
+		if len(c.Stored) > 0 {
 			answer.stored = warmlog.Appended(c.Stored[len(c.Stored)-1].Appended)
 			answer.id, err = s.idAt(answer.stored.PhysicalOffset)
 		} else if err = s.check(t.message, time.UnixMilli(t.due)); err == nil {

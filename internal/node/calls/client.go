@@ -109,6 +109,9 @@ func (c *Client) Go(ctx context.Context, kind Kind, request, answer Value, refus
 // HasAsync reports whether a call of [Client.Go] has no answer yet. A later append has to wait behind that one.
 func (c *Client) HasAsync() bool { return c.ordered.async.Load() > 0 }
 
+// AfterClose is context.AfterFunc for the end of the client.
+func (c *Client) AfterClose(f func()) (stop func() bool) { return context.AfterFunc(c.ctx, f) }
+
 // InCallback reports whether a callback of [Client.Go] is the caller.
 func (c *Client) InCallback() bool { return c.callbacks.isCaller() }
 

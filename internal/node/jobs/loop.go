@@ -58,6 +58,7 @@ func (l *Loop) Run(ctx context.Context) error {
 	for range l.Handlers {
 		l.idle <- struct{}{}
 	}
+	defer l.Client.AfterClose(func() { stop(warmlog.ErrClosed) })()
 	later, cancel := graceful(l.ctx)
 	defer cancel()
 	for l.ctx.Err() == nil {

@@ -77,7 +77,7 @@ func (m *master) take(ctx context.Context, c *calls.Call, r *take) (calls.Value,
 	if err != nil {
 		return nil, err
 	}
-	answer, began := &taken{}, m.store.Now()
+	answer, began, beganAtStore := &taken{}, time.Now(), m.store.Now()
 	err = g.TakeAll(ctx, r.Demand, func(b *workqueue.Batch) error {
 		g.LogSkipped(b)
 		answer.leases = append(answer.leases, b.Leases...)
@@ -96,7 +96,7 @@ func (m *master) take(ctx context.Context, c *calls.Call, r *take) (calls.Value,
 		return nil, errors.Join(err, g.Return(ctx, answer.leases...))
 	}
 	// A step of the clock must not make a worker rely on its receipt for longer.
-	answer.waited = min(max(answer.leases[0].Until.Add(-g.AckWait()).Sub(began), 0), r.Wait, time.Since(began))
+	answer.waited = min(max(answer.leases[0].Until.Add(-g.AckWait()).Sub(beganAtStore), 0), time.Since(began))
 	return answer, nil
 }
 

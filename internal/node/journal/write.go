@@ -94,6 +94,9 @@ func (s *State) append(
 		all = append(append(all, withDue(m, changes)), more...)
 		limit = math.MaxInt
 		h.Message = fingerprint(m)
+	} else if class.Call != (work.Call{}) { // the record cannot name its call, so one that enters no queue does
+		carrier := message.Message{Topic: warmlog.JournalTopic, QueueID: EmptyQueue, SysFlag: message.SysFlagRollback}
+		all = append(all, &carrier)
 	}
 	for i := range changes {
 		c := &changes[i]
