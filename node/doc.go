@@ -1,5 +1,6 @@
 // Package node is a broker without a protocol: a store, its replication, and the offsets of consumer groups. Use it
-// inside your program, or add a protocol for your clients, as examples/httpbroker does with HTTP.
+// inside your program, or add a protocol for your clients, as examples/httpbroker does with HTTP. [Open]
+// opens a node alone, or one whose replication you configure. Package cluster opens one of several equal nodes.
 //
 //	n, err := node.Open(ctx, dir, node.Options{})
 //	...
@@ -17,20 +18,23 @@
 //   - To keep many appends in flight, in their order: [Node.PutAsync].
 //   - To wait until all changes so far are as safe as an append: [Node.Sync].
 //   - To consume in this process: [Node.Consume].
+//   - To run jobs that are slow or can fail, at any node: [Node.Work].
 //   - To serve consumers in other processes: [Node.Pull], or [Node.PullAny] for several queues.
 //   - To find the right node from a client: a [Table].
 //   - To create topics, with their queues and limits: [Node.CreateTopic].
 //
-// To read without a group, or to search, use the calls of [Node.Store]. Workers that share a queue use package group.
+// To read without a group, or to search, use the calls of [Node.Store]. Package group has the single steps of Work.
 //
 // # Producers
 //
-// Only the master stores messages. A slave returns a [NotMasterError] with the master's client address. [Node.Append]
-// is the short form of Put for one message.
+// Only the master writes messages. With [Options].Forward a slave passes them on, and each call waits through a
+// fail-over. Otherwise a slave returns a [NotMasterError] with the master's client address. [Node.Append] is the short
+// form of Put for one message.
 //
-// An append can fail after its message is stored. To retry without storing it twice, give the message a UniqueKey and
-// set Options.Store.Deduplication, or pass the expected end of its queue to [Node.Put]. docs/exactly-once.md describes
-// both, and examples/stream and examples/eventstore use them.
+// An append can fail after its message is stored, which a node with Forward reports as [ErrUnknownOutcome]. To retry
+// without storing it twice, give the message a UniqueKey and set Options.Store.Deduplication, or pass the expected end
+// of its queue to [Node.Put]. docs/exactly-once.md describes both, and examples/stream and examples/eventstore use
+// them.
 //
 // # Topics
 //
@@ -50,6 +54,12 @@
 // the messages that you make of a batch are stored exactly once. Options.Store.Retention.TrimConsumed removes the
 // messages that no group needs any more.
 //
+// # Jobs
+//
+// [Node.Work] runs a handler for each message of a topic, and the loops at all nodes share these jobs. It repeats a job
+// that fails, until it becomes a [DeadLetter], which [Node.Retry] makes due again. [QueueOf] and [WorkOptions].Ordered
+// keep the jobs of a key in their order.
+//
 // # Consumers in other processes
 //
 // A server offers [Node.Pull] and [Node.CommitMarked] to its clients, at every node. That Pull takes a [PullRequest],
@@ -66,7 +76,14 @@
 // answer, and leaves a slave at which a consumer gets no further. If your clients cannot change nodes, set
 // [PullRequest].Stay: the master then fetches the backlog for them.
 //
+// After a group was moved, a commit without a mark counts only as far as the group has read since: see [Node.Commit].
+// Only a mark also protects a consumer that uses an old offset after its group has caught up, whose new group a lossy
+// fail-over has lost, or that moves between two masters which have never met. A read without a group can count for any
+// group that reads without its name, too.
+//
 // # Replication
+//
+// For three equal processes, call cluster.Open. The other forms are configured by hand, such as this slave:
 //
 //	n, err := node.Open(ctx, dir, node.Options{
 //		ClientAddress: "10.0.0.2:8080",
@@ -93,6 +110,8 @@
 //   - poll.go carries out a pull, of one queue or several.
 //   - consume_loop.go is the loop of Consume, which internal/files/topicwatch wakes. consume_results.go stores its
 //     results.
+//   - forward.go and the files beside it pass calls to the master, through internal/node/calls.
+//   - work.go begins the loop of internal/node/jobs.
 //   - start.go decides where a new group begins.
 //   - topics.go checks the fields of a topic.
 package node

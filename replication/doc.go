@@ -9,6 +9,8 @@
 //     etcdlease uses etcd. The lease also stores the in-sync set: the nodes that keep up. Only one of them can become
 //     the leader. A former leader may not know of that yet, but it can confirm no further message.
 //
+// Package cluster sets up the second mode with one call, and with one port for the log and the voter.
+//
 // Each change of the master begins an epoch of the log: see [Node.Epoch].
 //
 // # Guarantees
@@ -25,12 +27,15 @@
 // A message that has waited for a slave is confirmed, and consumers do not see it before. A node leads only if it has
 // shown that it has all confirmed messages, and no node removes one, unless an operator forces it.
 //
+// A master can be replaced without knowing it. So Sync and a refused ExpectedEnd ask the slaves, and fail like an
+// append if too few answer.
+//
 // A weaker guarantee is among the faults of [Status]: a number of slaves that stays below the options although enough
 // are in sync, and acknowledged messages that a node has moved to quarantine. The node writes a note of such a loss
 // before it truncates its log, so that a crash cannot hide the loss.
 //
-// A client of the port can pose as a slave, or replace the master. So a node that other machines can reach starts only
-// with credentials, or on a network that is declared trusted: see [Security].
+// A client of the port can pose as a slave, replace the master, or make the calls that package node forwards. So a node
+// that other machines can reach starts only with credentials, or on a network declared as trusted: see [Security].
 //
 // A RocketMQ broker can be the slave or, with Options.Protocol, the master. Its protocol has no epochs and no proofs,
 // and its slaves never count for an append.
@@ -64,8 +69,8 @@
 //   - A promotion also needs a former master that vouches, unless that has waited for slaves until its end. Only a
 //     slave that has caught up since its own start can tell that.
 //
-// A static master that starts with an empty, incomplete or restored log waits for all of Options.Replicas. The exact
-// rule is in internal/core/proof.go.
+// A static master that starts with an empty, incomplete or restored log waits for all of Options.Replicas. The first
+// leader of a lease waits for all nodes that it knows: see Options.Init. The exact rule is in internal/core/proof.go.
 //
 // An election can thus succeed although no log is certain to have all acknowledged messages. The new master then logs
 // an error, and sets [Status].Loss. That happens if too few members of the in-sync set can vouch. With an inherited
@@ -127,7 +132,9 @@
 // segment would then have to start over. So all nodes keep it for an hour after the last connection of that slave,
 // and without a time limit if the slave is a source of older messages (docs/history.md#sources). After a restart or a
 // promotion the hour begins anew for the slaves that have Options.Listen. The limits of size, age and disk still delete
-// such a segment, and so does a node that is short of disk space. See retention.go.
+// such a segment, and so does a node that is short of disk space. MaxBytes waits only for the connected slaves of an
+// elected master, which may lag. MaxBytes, DeleteAbove and a lack of space do not wait for a failing save of offsets or
+// topics either. See retention.go.
 //
 // A slave whose log ends below the master's oldest segment starts over. It deletes the segments that its own limits
 // would have deleted if it had stayed connected. It also deletes those that the archive has, unless it is a source.
@@ -164,6 +171,10 @@
 //   - A promotion cannot ask a slave without Options.Listen, or one that it has never heard of. So list all nodes in
 //     Options.Replicas.
 //
+// An elected master with a failed disk gives up its lease at once. If it cannot serve for another reason, it hands over
+// only to a node that can, because only a master can free a full disk. A full slave cannot free its only segment while
+// the master has a live message in it.
+//
 // An elected master gives up its lease if too few slaves reach it, and the group could continue under one of them. It
 // can only count the slaves that it knows how to ask. If it keeps the lease although it accepts nothing, stop it.
 //
@@ -179,6 +190,7 @@
 //	acks.go, removal.go                changes of the number of slaves; the removal of a node
 //	compare.go, corrupt.go, donor.go   the repair of corrupt records from another node
 //	supply.go, ticket.go               the connection on which a master fetches records from a slave
+//	calls.go                           the connections for forwarded calls, and for the tool
 //	backup.go, full.go                 slaves with an old backup, or with a full disk
 //	startover.go, retention.go         what an empty node copies; which segments stay for absent slaves
 //	exchange.go, outdated.go           documents, and whether this node has those of its master
