@@ -81,10 +81,11 @@ type outage struct {
 	roles                      // at the moment of the fault
 	pause                      time.Duration
 	acknowledged, failed, lost int
+	doubled                    int // surplus copies of records in the log
 	firstError                 string
 }
 
-var errRolesChanged = errors.New("the roles have changed before the fault")
+var errRolesChanged = errors.New("the roles have changed")
 
 // outages returns a function that runs one round of a fault. It has no result for a subject without replication.
 func (b *bench) outages(f fault) func(subject) ([]outage, error) {

@@ -75,7 +75,7 @@ func TestLedgerFindsPausesFailuresAndLosses(t *testing.T) {
 	l.note(appendResult{Number: 4, Ended: time.Unix(62, 0), Error: "second"})
 	l.note(appendResult{Number: 5, Ended: time.Unix(63, 0), Omitted: 7})
 	l.note(appendResult{Number: 2, Ended: time.Unix(60, 0), Took: time.Minute}) // a late report
-	want := outage{pause: 3 * time.Second, acknowledged: 9, failed: 2, lost: 1, firstError: "first"}
+	want := outage{pause: 3 * time.Second, acknowledged: 9, failed: 2, lost: 1, doubled: 1, firstError: "first"}
 	if got := l.outage([]int{5, 5, 3}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}

@@ -129,6 +129,10 @@ func (c *jetCluster) append(record []byte) error {
 	if err != nil {
 		return err
 	}
+	return c.await(future)
+}
+
+func (c *jetCluster) await(future jetstream.PubAckFuture) error {
 	select {
 	case <-future.Ok():
 		return nil

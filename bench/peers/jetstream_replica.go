@@ -20,19 +20,24 @@ type jetReplica struct {
 
 func openJetReplica(ctx context.Context, p replicaPlace) (replica, error) {
 	r := &jetReplica{jetCluster{ctx: ctx}}
+	return r, r.join(p, jetStreamConfig)
+}
+
+// join starts the server, and returns when the stream exists.
+func (r *jetReplica) join(p replicaPlace, stream jetstream.StreamConfig) error {
 	err := r.startServer(p)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if r.publisher, err = r.connect(func(*server.Server) bool { return true }); err != nil {
-		return nil, err
+		return err
 	}
 	// The leader of the servers creates the stream, once it knows all of them.
-	return r, retry(ctx, func() error {
-		limited, cancel := context.WithTimeout(ctx, jetRequestLimit)
+	return retry(r.ctx, func() error {
+		limited, cancel := context.WithTimeout(r.ctx, jetRequestLimit)
 		defer cancel()
 		if len(r.servers[0].JetStreamClusterPeers()) == replicas {
-			_, err := r.publisher.CreateStream(limited, jetStreamConfig)
+			_, err := r.publisher.CreateStream(limited, stream)
 			return err
 		}
 		_, err := r.publisher.Stream(limited, topic)

@@ -32,6 +32,11 @@ func (l *ledger) outage(stored []int) (o outage) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	stored = slices.Sorted(slices.Values(stored))
+	for i := 1; i < len(stored); i++ {
+		if stored[i] == stored[i-1] {
+			o.doubled++
+		}
+	}
 	// The reports of different processes can overtake each other.
 	slices.SortFunc(l.appends, func(a, b appendResult) int { return a.Ended.Compare(b.Ended) })
 	var last time.Time // of an acknowledgement

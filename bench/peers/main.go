@@ -27,6 +27,8 @@ type bench struct {
 	load               time.Duration  // of the check with full load
 	durable            bool           // compare durable appends with three replicas, instead of all other work
 	period, delay      time.Duration  // of each load in that comparison, and of a round trip between warmlog's nodes
+	service            string         // the only table to measure, if it is not empty
+	jobs, kills        int            // in the tables of a service
 	rows, stores       *regexp.Regexp // nil: all
 
 	fixtures      map[fixtureKey]*fixture
@@ -49,8 +51,11 @@ func main() {
 	flag.DurationVar(&b.load, "load", 10*time.Minute, "duration of the row \"check: full load\"")
 	flag.DurationVar(&b.watch, "watch", defaultWatch, "shortest time for which appends go on after a follower's fault")
 	flag.BoolVar(&b.durable, "durable", false, "compare only appends that two of three replicas have synced")
-	flag.DurationVar(&b.period, "period", time.Second, "with -durable: time for which each load is measured in a round")
+	flag.DurationVar(&b.period, "period", time.Second, "with -durable or -service: time for each load in a round")
 	flag.DurationVar(&b.delay, "delay", 0, "with -durable: measure only warmlog, with this round trip between nodes")
+	flag.StringVar(&b.service, "service", "", "measure only this `table` of three processes: appends, jobs or kills")
+	flag.IntVar(&b.jobs, "jobs", 20_000, "with -service jobs: number of jobs in a round; a fifth if ordered")
+	flag.IntVar(&b.kills, "kills", 100, "with -service kills: number of kills")
 	flag.Func("rows", "measure only the rows that match a `regexp`, and draw no plots", compile(&b.rows))
 	flag.Func("stores", "measure only the subjects that match a `regexp`, and draw no plots", compile(&b.stores))
 	flag.Parse()
@@ -82,6 +87,9 @@ func (b *bench) run(out io.Writer) (err error) {
 	defer os.RemoveAll(b.dir)
 	if b.durable {
 		return b.compareDurable(out)
+	}
+	if b.service != "" {
+		return b.measureService(out)
 	}
 	b.fixtures = map[fixtureKey]*fixture{}
 	rows, err := b.table(out)
@@ -120,7 +128,9 @@ func quantile(values []float64, q float64) float64 {
 func (b *bench) measure(w work) (result, error) { return alternate(b, subjects, w) }
 
 // alternate lets the subjects take turns, so that a change of the machine's speed affects all of them.
-func alternate[T float64 | outage | sample](b *bench, subjects []subject, w func(subject) ([]T, error)) ([][]T, error) {
+func alternate[T float64 | outage | sample | rate](
+	b *bench, subjects []subject, w func(subject) ([]T, error),
+) ([][]T, error) {
 	r := make([][]T, len(subjects))
 	for round := range b.rounds {
 		for turn := range subjects {

@@ -22,7 +22,7 @@ type processGroup struct {
 	ctx       context.Context // its end kills the processes
 	cancel    context.CancelCauseFunc
 	limit     *time.Timer
-	processes []*process
+	processes [replicas]*process
 	running   sync.WaitGroup
 
 	ledger   ledger
@@ -30,6 +30,7 @@ type processGroup struct {
 }
 
 type process struct {
+	place    replicaPlace
 	cmd      *exec.Cmd
 	commands *json.Encoder
 	answers  chan answer
@@ -84,8 +85,11 @@ func (g *processGroup) startProcess(place replicaPlace) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	p := &process{cmd: cmd, commands: json.NewEncoder(input), answers: make(chan answer, 1), ended: make(chan struct{})}
-	g.processes = append(g.processes, p)
+	p := &process{
+		place: place, cmd: cmd, commands: json.NewEncoder(input),
+		answers: make(chan answer, 1), ended: make(chan struct{}),
+	}
+	g.processes[place.Index] = p
 	g.running.Go(func() {
 		defer close(p.ended)
 		err := g.receive(p, output)
@@ -194,6 +198,22 @@ func (g *processGroup) hit(index int, signal syscall.Signal) error {
 	p.isHit.Store(true)
 	g.ledger.noteFault(time.Now())
 	return p.cmd.Process.Signal(signal)
+}
+
+// restart kills a process, and starts it again with its directory after a pause.
+func (g *processGroup) restart(index int, pause time.Duration) error {
+	p := g.processes[index]
+	p.isHit.Store(true)
+	if err := p.cmd.Process.Kill(); err != nil {
+		return err
+	}
+	<-p.ended
+	if err := g.sleep(pause); err != nil {
+		return err
+	}
+	place := p.place
+	place.Restarts++
+	return g.startProcess(place)
 }
 
 // finish waits for the pending appends, and returns the numbers of the records that the leader then delivers.

@@ -24,6 +24,10 @@ const replicaVariable = "WARMLOG_PEERS_REPLICA"
 const (
 	// appendLimit is longer than the default timeout of an append in either subject.
 	appendLimit = 10 * time.Second
+	// forwardLimit ends an append that would wait through any fail-over, so that a lasting wait counts as a failure.
+	forwardLimit = time.Minute
+	// maxAppends exceeds the appends of one process, so that a restarted replica repeats no number.
+	maxAppends = 1 << 32
 	// leadPoll is how often a follower checks whether it has become the leader. It adds to the pause that is measured.
 	leadPoll = 500 * time.Microsecond
 	// Under full load, a report for each append would take much of the processor. So a process reports only one of
@@ -60,6 +64,8 @@ type replicaPlace struct {
 	Apart     bool          // the role of the coordinator must not move to the leader
 	Rest      time.Duration // limits the random time between two appends of a writer
 	FullLoad  bool          // the replica deletes old records, and reports only a sample of its appends
+	Restarts  int           // of this replica so far
+	Service   *servicePlan  `json:",omitzero"` // if it is set, Subject is one of serviceSubjects
 
 	delay time.Duration // see clusterPlace
 }
@@ -73,6 +79,8 @@ const (
 	startWriters command = "start its writers" // they begin when the replica leads
 	stopWriters  command = "stop its writers"  // their pending appends are reported before the answer
 	listRecords  command = "list its records"
+
+	writeAnywhere command = "start its writers in any role"
 )
 
 // A report is either the result of an append, or an answer.
@@ -90,8 +98,10 @@ type appendResult struct {
 }
 
 type answer struct {
-	State  replicaState // for tellState
-	Stored []int        // for listRecords: the numbers of the intact records
+	State  replicaState  // for tellState
+	Stored []int         // for listRecords and stopWorkers: the numbers of the intact records
+	Count  int           // for the commands of a service that count or append
+	Took   time.Duration // for runWriters and runPipeline
 	Error  string
 }
 
@@ -120,9 +130,8 @@ func runReplica() error {
 	if err := input.Decode(&place); err != nil {
 		return fmt.Errorf("%s is set, but the input describes no replica: %w", replicaVariable, err)
 	}
-	s := subjects[slices.IndexFunc(subjects, func(s subject) bool { return s.name == place.Subject })]
-	r, err := s.openReplica(ctx, place)
-	if err != nil {
+	d := replicaDriver{place: place}
+	if err := d.open(ctx); err != nil {
 		return err
 	}
 	commands := make(chan command)
@@ -131,14 +140,13 @@ func runReplica() error {
 			commands <- c
 		}
 	}()
-	d := replicaDriver{replica: r, place: place}
 	for {
 		select {
 		case c := <-commands:
 			report{Answer: d.execute(ctx, c)}.print()
 		case <-ctx.Done():
 			d.writers.Wait()
-			return r.stop()
+			return d.stop()
 		}
 	}
 }
@@ -153,11 +161,23 @@ func (r report) print() {
 // A replicaDriver uses the replica of this process as the commands say.
 type replicaDriver struct {
 	replica
+	service  *serviceDriver // nil unless the place has a Service
 	place    replicaPlace
 	appends  atomic.Int64
 	omitted  atomic.Int64 // acknowledgements since the last report
 	stopping atomic.Bool
 	writers  sync.WaitGroup
+}
+
+func (d *replicaDriver) open(ctx context.Context) (err error) {
+	isOwn := func(s subject) bool { return s.name == d.place.Subject }
+	if d.place.Service == nil {
+		d.replica, err = subjects[slices.IndexFunc(subjects, isOwn)].openReplica(ctx, d.place)
+		return err
+	}
+	s, err := serviceSubjects[slices.IndexFunc(serviceSubjects, isOwn)].openService(ctx, d.place)
+	d.replica, d.service = s, &serviceDriver{service: s, plan: *d.place.Service}
+	return err
 }
 
 func (d *replicaDriver) execute(ctx context.Context, c command) (a answer) {
@@ -170,6 +190,8 @@ func (d *replicaDriver) execute(ctx context.Context, c command) (a answer) {
 		a.Error = textOf(d.stepDown(ctx))
 	case startWriters:
 		d.writers.Go(func() { d.writeOnceLeading(ctx) })
+	case writeAnywhere:
+		d.startSteadyWriters(ctx)
 	case stopWriters:
 		d.stopping.Store(true)
 		d.writers.Wait()
@@ -180,6 +202,8 @@ func (d *replicaDriver) execute(ctx context.Context, c command) (a answer) {
 				a.Stored = append(a.Stored, number(record))
 			}
 		}))
+	default:
+		return d.service.execute(ctx, c)
 	}
 	return a
 }
@@ -194,11 +218,22 @@ func (d *replicaDriver) writeOnceLeading(ctx context.Context) {
 	for _, record := range records {
 		d.writers.Go(func() {
 			for goesOn := true; goesOn; {
-				if d.write(ctx, record) {
+				if d.write(ctx, record, appendLimit) {
 					goesOn = d.pause(ctx, jitter(d.place.Rest))
 				} else {
 					goesOn = d.awaitLead(ctx)
 				}
+			}
+		})
+	}
+}
+
+// startSteadyWriters starts this replica's share of the writers. They go on whatever its role is.
+func (d *replicaDriver) startSteadyWriters(ctx context.Context) {
+	for w := d.place.Index; w < manyWriters; w += replicas {
+		d.writers.Go(func() {
+			for record := newRecords(1, tableSize)[0]; d.pause(ctx, jitter(d.place.Rest)); {
+				d.write(ctx, record, forwardLimit)
 			}
 		})
 	}
@@ -223,10 +258,10 @@ func (d *replicaDriver) pause(ctx context.Context, length time.Duration) bool {
 func jitter(limit time.Duration) time.Duration { return rand.N(max(0, limit) + 1) }
 
 // write makes one append, and reports its result.
-func (d *replicaDriver) write(ctx context.Context, record []byte) (acknowledged bool) {
-	n := int(d.appends.Add(1))*replicas + d.place.Index
+func (d *replicaDriver) write(ctx context.Context, record []byte, limit time.Duration) (acknowledged bool) {
+	n := (d.place.Restarts*maxAppends+int(d.appends.Add(1)))*replicas + d.place.Index
 	setNumber(record, n)
-	limited, cancel := context.WithTimeout(ctx, appendLimit)
+	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	start := time.Now()
 	err := d.append(limited, record)

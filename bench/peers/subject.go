@@ -37,6 +37,8 @@ type subject struct {
 	openReplica func(ctx context.Context, p replicaPlace) (replica, error)
 	// openLog is the only function of the subjects in the durable comparison.
 	openLog func(ctx context.Context, p clusterPlace) (replicatedLog, error)
+	// openService is the only function of the subjects in the tables of a service.
+	openService func(ctx context.Context, p replicaPlace) (service, error)
 
 	groupCommit bool // append may be called concurrently, and the calls share syncs
 	alwaysSyncs bool

@@ -44,11 +44,9 @@ func (c *warmlogCluster) append(record []byte) error { return c.master.append(c.
 
 func (c *warmlogCluster) stored() (counts [replicas]int, err error) {
 	for i, r := range c.replicas {
-		end, err := r.node.Store().QueueEnd(c.ctx, topic, 0)
-		if err != nil {
+		if counts[i], err = r.count(c.ctx); err != nil {
 			return counts, err
 		}
-		counts[i] = int(end)
 	}
 	return counts, nil
 }

@@ -7,8 +7,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/replication/raftlease"
@@ -18,9 +16,10 @@ import (
 // limit that leaves the segments their default size.
 const fullLoadBytes = 4 << 30
 
-// warmlogReplica is a node with default options, and with a voter of its own.
+// warmlogReplica is a node with default options, and with a voter of its own. It is wired by hand, so it forwards no
+// call and repeats none, and its voter can run apart from it.
 type warmlogReplica struct {
-	node    *node.Node
+	warmlogNode
 	voter   *raftlease.Lease
 	address string           // of the voter
 	lease   *raftlease.Lease // that the node uses
@@ -65,10 +64,6 @@ func openWarmlogNode(ctx context.Context, p replicaPlace) (_ *warmlogReplica, er
 	return r, nil
 }
 
-func (r *warmlogReplica) leads() bool { return r.node.Replication().Status().Accepts }
-
-func (r *warmlogReplica) epoch() int64 { return r.node.Replication().Epoch() }
-
 func (r *warmlogReplica) coordinates(ctx context.Context) bool {
 	voters, err := r.voter.Voters(ctx)
 	isOwnLeader := func(v raftlease.Voter) bool { return v.Leads && v.Address == r.address }
@@ -83,30 +78,6 @@ func (r *warmlogReplica) whole(ctx context.Context) bool {
 	c, err := r.lease.Watch(ctx, 0)
 	// By default, appends begin to wait for a slave only after the set has had three members.
 	return err == nil && len(c.InSync) == replicas && r.node.Replication().Acks() > 0
-}
-
-func (r *warmlogReplica) stepDown(ctx context.Context) error { return r.node.HandOver(ctx) }
-
-func (r *warmlogReplica) append(ctx context.Context, record []byte) error {
-	_, err := r.node.Append(ctx, &message.Message{Topic: topic, Body: record})
-	return err
-}
-
-func (r *warmlogReplica) read(ctx context.Context, visit func([]byte)) error {
-	end, err := r.node.Store().QueueEnd(ctx, topic, 0)
-	if err != nil || end == 0 {
-		return err
-	}
-	for item, err := range r.node.Store().FollowFrom(ctx, topic, 0, warmlog.Position{}) {
-		if err != nil {
-			return err
-		}
-		visit(item.Body())
-		if item.Next >= end {
-			break
-		}
-	}
-	return nil
 }
 
 func (r *warmlogReplica) stop() error {
