@@ -23,6 +23,7 @@ import (
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/base/logqueue"
 	"github.com/warmlog/warmlog/internal/broker/config"
+	"github.com/warmlog/warmlog/internal/broker/wiring"
 	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/certs"
 	"github.com/warmlog/warmlog/internal/node/journal"
@@ -238,7 +239,7 @@ func (b *Broker) nodeOptions() lifecycle.Options {
 			Cluster: o.Cluster + "/" + o.Name, Name: router.BrokerName(o.ID),
 			Listen: o.HA, Address: b.replicationAddress(), Protocol: o.Protocol, Security: b.peerSecurity(),
 			Acks: b.settings.Now().InSync, Replicas: o.Replicas, AcceptLoss: o.AcceptLoss, Lease: o.Lease,
-			Init: o.Init, DeadAfter: o.DeadAfter,
+			Init: o.Init, DeadAfter: o.DeadAfter, Network: wiring.NetworkOf(o.wired),
 			ExpectedAcks: cmp.Or(o.Acks, -1), // Acks may be a stored number; -1 expects the default
 		},
 		Rules: o.Rules, Brokers: b.brokersOf,

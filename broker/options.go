@@ -12,6 +12,7 @@ import (
 	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/broker/config"
+	"github.com/warmlog/warmlog/internal/broker/wiring"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/routing"
@@ -44,7 +45,7 @@ type Options struct {
 	Replicas   []string
 	AcceptLoss bool
 	// Lease elects the master. Each broker then has an ID above 0, and the master is reached with the id 0. Init is for
-	// the first master of a new cluster.
+	// the first master of a new cluster, which waits for all its Replicas: see [replication.Options].
 	Lease replication.Lease
 	Init  bool
 	// DeadAfter is how long another broker may be silent, or a slave of the in-sync set behind, before this broker
@@ -153,7 +154,12 @@ type Options struct {
 
 	saveInterval time.Duration // set by tests
 	holdTime     time.Duration // set by tests
+
+	wired
 }
+
+// wired hides what the command serve adds to the options.
+type wired = wiring.Access
 
 const (
 	saveInterval = 5 * time.Second

@@ -13,7 +13,7 @@ COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build --chown=65532:65532 /volume/ /
 USER 65532:65532
 VOLUME /data
-# name service, clients, status page and /readyz
-EXPOSE 9876 10911 8080
+# name service, clients, other brokers with --self or --ha, status page and /readyz
+EXPOSE 9876 10911 10912 8080
 # Other machines can reach these ports, so the broker starts only with --admin-file, or with --trusted-network.
 ENTRYPOINT ["/warmlog", "serve", "--dir=/data", "--name-service=:9876", "--listen=:10911", "--http=:8080"]

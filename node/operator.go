@@ -2,7 +2,145 @@ package node
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
 	"io"
+
+	"github.com/warmlog/warmlog/internal/node/calls"
+	"github.com/warmlog/warmlog/internal/node/groupstate"
+	"github.com/warmlog/warmlog/internal/node/jobs"
+	"github.com/warmlog/warmlog/internal/node/operate"
 )
 
-func (n *Node) serveOperator(ctx context.Context, stream io.ReadWriteCloser) error { return nil }
+// serveOperator is parts.Callees.Operator. Package operate describes the requests.
+func (n *Node) serveOperator(ctx context.Context, stream io.ReadWriteCloser) error {
+	return operate.Serve(ctx, stream, func(ctx context.Context, r *operate.Request) *operate.Answer {
+		o := &operation{node: n, Request: r}
+		err := o.run(ctx)
+		o.log(err)
+		if err != nil {
+			o.answer.Error, o.answer.IsUnknownTopic = err.Error(), errors.Is(err, ErrUnknownTopic)
+		}
+		return &o.answer
+	})
+}
+
+// operation is a request of the tool, with the answer that its methods fill.
+type operation struct {
+	*operate.Request
+	node   *Node
+	answer operate.Answer
+}
+
+// run carries out a request at the node that the tool is connected to.
+func (o *operation) run(ctx context.Context) (err error) {
+	n := o.node
+	if err := n.lifecycle.CheckOpen(); err != nil {
+		return err
+	}
+	switch o.Op {
+	case operate.State:
+		o.answer.State = n.groupState()
+		return nil
+	case operate.Lags:
+		o.answer.Lags, err = n.Lags(ctx)
+		return err
+	case operate.ListTopics:
+		return o.listTopics(ctx)
+	case operate.Promote:
+		return n.Promote(ctx, o.Force)
+	case operate.DescribeTopic, operate.CreateTopic, operate.ChangeTopic, operate.DeleteTopic:
+		return o.awaitMaster(ctx, o.forwardTopic)
+	case operate.Trim:
+		return o.trim(ctx)
+	case operate.ListDeadLetters, operate.RetryDeadLetter:
+		return o.awaitMaster(ctx, o.forwardLetter)
+	}
+	o.answer, err = o.askMaster(ctx, *o.Request)
+	return err
+}
+
+// log records a change, so that the log of the program explains it.
+func (o *operation) log(err error) {
+	switch o.Op {
+	case operate.Promote, operate.RemoveNode, operate.Reset, operate.RetryDeadLetter,
+		operate.CreateTopic, operate.ChangeTopic, operate.DeleteTopic:
+	case operate.Trim:
+		if o.Trim == nil || o.Trim.DryRun {
+			return
+		}
+	default:
+		return
+	}
+	request, _ := json.Marshal(o.Request) // it was decoded from JSON
+	logger := o.node.lifecycle.Logger().With("request", string(request))
+	if err != nil {
+		logger.Warn("a change by the tool has failed", "error", err)
+		return
+	}
+	logger.Info("the tool has made a change")
+}
+
+func (n *Node) groupState() *groupstate.State {
+	status := n.replication.Status()
+	s := groupstate.Describe(n.lifecycle, status, func(text string) string { return text })
+	s.Cluster = status.Cluster
+	return s
+}
+
+// awaitMaster runs a function that calls the master, within the timeout of the request.
+func (o *operation) awaitMaster(ctx context.Context, call func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, o.Timeout)
+	defer cancel()
+	err := call(ctx)
+	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		const format = "no master has completed the request within %v (state of this node: %s): %w"
+		return fmt.Errorf(format, o.Timeout, o.node.replication.Status().State, err)
+	}
+	return err
+}
+
+// document is the request or the answer of calls.Operate, in JSON.
+type document []byte
+
+func (d *document) Code(c *calls.Codec) { c.Bytes((*[]byte)(d)) }
+
+// askMaster has the master carry out a request that is safe to repeat.
+func (o *operation) askMaster(ctx context.Context, r operate.Request) (answer operate.Answer, _ error) {
+	r.Timeout = o.Timeout
+	request, err := json.Marshal(r)
+	if err != nil {
+		return answer, err
+	}
+	var encoded document
+	err = o.awaitMaster(ctx, func(ctx context.Context) error {
+		return o.node.calls.Do(ctx, calls.Operate, new(document(request)), &encoded)
+	})
+	if err == nil {
+		err = json.Unmarshal(encoded, &answer)
+	}
+	return answer, err
+}
+
+// lettersPerAnswer limits the answer to operate.ListDeadLetters.
+const lettersPerAnswer = 1000
+
+// forwardLetter lists dead letters, or retries one.
+func (o *operation) forwardLetter(ctx context.Context) error {
+	if o.Op == operate.RetryDeadLetter {
+		return o.node.Retry(ctx, o.Group, o.ID)
+	}
+	if err := checkWorkGroup(jobs.Group{Name: o.Group}); err != nil {
+		return err
+	}
+	for letter, err := range jobs.DeadLettersFrom(ctx, o.node.calls.Client, o.Group, o.ID) {
+		if err != nil {
+			return err
+		}
+		if o.answer.Letters = append(o.answer.Letters, letter); len(o.answer.Letters) == lettersPerAnswer {
+			break
+		}
+	}
+	return nil
+}

@@ -77,10 +77,11 @@ func isDirectory(word string) bool {
 	return strings.Contains(word, "/") && !strings.HasSuffix(word, ".conf") && !strings.HasSuffix(word, ".properties")
 }
 
-// dirOrBroker is the Args of a command that works on a directory or at a running broker.
+// dirOrBroker is the Args of a command that works on a directory or at a running broker or node.
 func dirOrBroker(cmd *cobra.Command, args []string) error {
-	if cmd.Flags().Changed(brokerFlag) == (len(args) > 0) {
-		return errors.New("give either a directory or --broker")
+	isRunning := cmd.Flags().Changed(brokerFlag) || cmd.Flags().Changed(nodeFlag)
+	if isRunning == (len(args) > 0) {
+		return errors.New("give either a directory or --broker or --node")
 	}
 	return cobra.MaximumNArgs(1)(cmd, args)
 }

@@ -33,9 +33,16 @@ func (f *brokerFlags) register(cmd *cobra.Command) {
 	flags.StringVar(&f.address, brokerFlag, "",
 		"`address` of a running broker, as in its --listen; a HOST alone has port 10911, a PORT alone is at 127.0.0.1")
 	flags.StringVar(&f.admin, "admin-file", "", "file with NAME:PASSWORD of a user of --broker")
-	flags.StringVar(&f.ca, "tls-ca", "",
-		"PEM file with the certificates that sign the --listen-cert of --broker (default not verified)")
-	flags.Var(typed.Duration(&f.timeout, 5*time.Second), "timeout", "how long --broker may be unresponsive")
+	f.registerConnection(cmd)
+}
+
+// registerConnection adds the flags that an embedded node has, too.
+func (f *brokerFlags) registerConnection(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.StringVar(&f.ca, "tls-ca", "", "PEM file with the certificates that sign the --listen-cert of --broker "+
+		"(default not verified), or the certificate of --node (default no TLS)")
+	flags.Var(typed.Duration(&f.timeout, 5*time.Second), "timeout",
+		"how long --broker may be unresponsive; how long --node may take to connect, and to get an answer of its master")
 }
 
 // require is register for a command that works only at a broker.
@@ -52,7 +59,7 @@ func (f *brokerFlags) check(changed func(name string) bool) (err error) {
 	case changed(brokerFlag):
 		f.address, err = parseBrokerAddress(f.address)
 	case f.admin != "" || f.ca != "" || changed("timeout"):
-		err = errors.New("--admin-file, --tls-ca and --timeout require --broker")
+		err = errors.New("--admin-file, --tls-ca and --timeout require --broker; the last two also go with --node")
 	}
 	return err
 }
@@ -178,6 +185,8 @@ func (c *client) watch() {
 		}
 	}
 }
+
+func (c *client) kind() string { return "broker" }
 
 func (c *client) close() {
 	c.stop(remoting.ErrClosed)

@@ -35,9 +35,9 @@ func (c *client) isAtSlave() bool {
 }
 
 // noteSlave remarks that the topics, groups or users in a list are those of a slave.
-func (a *app) noteSlave(c *client) {
+func (a *app) noteSlave(c target) {
 	if c.isAtSlave() {
-		a.note("the broker is a slave, which can lack the latest changes at its master")
+		a.note("the " + c.kind() + " is a slave, which can lack the latest changes at its master")
 	}
 }
 

@@ -17,15 +17,15 @@ import (
 type lagsFlags struct {
 	group, topic string // empty: all
 	queues       bool
-	broker       brokerFlags
+	target       targetFlags
 
-	withoutMaster bool // the broker turned out to be a slave that follows none
+	withoutMaster bool // the target turned out to be a slave that follows none
 }
 
 func (a *app) lags() *cobra.Command {
 	var f lagsFlags
 	cmd := &cobra.Command{
-		Use:   "lags DIR | --broker HOST:PORT",
+		Use:   "lags DIR | --broker HOST:PORT | --node HOST:PORT",
 		Short: "Show how many messages each consumer group has left",
 		Long: `lags shows the unread messages of each group in each topic, the largest lag first. A group
 counts in the queues in which it has an offset. Trimmed and expired messages do not count.
@@ -47,6 +47,7 @@ Get on the cluster, the queues in which the group has no offset count too, from 
 message on.`,
 		Example: `  warmlog lags --broker 127.0.0.1:10911
   warmlog lags --broker 127.0.0.1:10911 --group billing --queues
+  warmlog lags --node 10.0.0.1:7000 --secret-file secret
   warmlog lags /data/store --topic orders --json`,
 		Args: dirOrBroker,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -55,9 +56,9 @@ message on.`,
 				return misuse{errors.New("--group and --topic must not be empty")}
 			}
 			if len(args) == 0 {
-				return f.broker.use(cmd, func(c *client) error { return a.lagsAtBroker(c, &f) })
+				return a.useTarget(cmd, &f.target, func(c target) error { return a.lagsAtTarget(c, &f) })
 			}
-			if err := f.broker.check(changed); err != nil {
+			if err := f.target.check(changed); err != nil {
 				return misuse{err}
 			}
 			return a.read(cmd.Context(), args[0], warmlog.Options{}, func(store *warmlog.Store) error {
@@ -69,8 +70,22 @@ message on.`,
 	flags.StringVar(&f.group, "group", "", "only this consumer group")
 	flags.StringVar(&f.topic, "topic", "", "only this topic")
 	flags.BoolVar(&f.queues, "queues", false, "print a row for each queue; --json always has the queues")
-	f.broker.register(cmd)
+	f.target.register(cmd)
 	return cmd
+}
+
+// lagsAtTarget prints the lags at a running broker or node.
+func (a *app) lagsAtTarget(c target, f *lagsFlags) error {
+	lags, err := c.lags(f)
+	switch f.withoutMaster = c.lacksMaster(); {
+	case err != nil && len(lags) == 0:
+	case f.withoutMaster:
+		a.note("the " + c.kind() + " is a slave without a master: " +
+			"it knows only the messages and commits that it has itself")
+	case c.isAtSlave():
+		a.note("the " + c.kind() + " is a slave: its offsets and queues can be behind those of the master")
+	}
+	return a.printLags(f, lags, err)
 }
 
 func (f *lagsFlags) selects(group, topic string) bool {

@@ -16,22 +16,15 @@ import (
 // offsetTable has the offsets of a broker by queue, as tables.Offsets.Table does.
 type offsetTable map[tables.Key]map[int32]int64
 
-// lagsAtBroker prints the lags at a running broker. It asks for each group by itself, because the one answer of
+// lags returns the lags at a running broker. It asks for each group by itself, because the one answer of
 // GET_BROKER_CONSUME_STATS exceeds a frame with some thousand groups.
-func (a *app) lagsAtBroker(c *client, f *lagsFlags) error {
-	f.withoutMaster = c.lacksMaster()
+func (c *client) lags(f *lagsFlags) ([]progress.Lag, error) {
 	table, err := c.offsets()
 	if isRefusal(err, remoting.NoPermission) && f.group != "" { // the user may still see its own group
-		lags, err := c.groupLags(f.group, strings.Fields(f.topic)...)
-		return a.printLags(f, lags, err)
+		return c.groupLags(f.group, strings.Fields(f.topic)...)
 	}
 	if err != nil {
-		return err
-	}
-	if f.withoutMaster {
-		a.note("the broker is a slave without a master: it knows only the messages and commits that it has itself")
-	} else if c.isAtSlave() {
-		a.note("the broker is a slave: its offsets and queues can be behind those of the master")
+		return nil, err
 	}
 	topics := map[string][]string{} // by group
 	for key, queues := range table {
@@ -44,7 +37,7 @@ func (a *app) lagsAtBroker(c *client, f *lagsFlags) error {
 		_, hasOffset := table[tables.KeyOf(l.Topic, l.Group)][l.QueueID]
 		return !hasOffset && (l.Messages() == 0 || c.skipsQueue(l))
 	})
-	return a.printLags(f, lags, err)
+	return lags, err
 }
 
 // skipsQueue reports whether the broker leaves it to a group without an offset where it begins in a queue. By default

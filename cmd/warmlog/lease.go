@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -45,6 +46,7 @@ type leaseFlags struct {
 	ttl    time.Duration // counts only with hasTTL: each lease has a default of its own
 	hasTTL bool
 	etcd   etcdFlags
+	peers  peerFlags // only serve has them, in place of url and voter
 
 	voters, endpoints []string // check sets one of them
 }
@@ -81,7 +83,7 @@ func (f *leaseFlags) check() error {
 	if err := f.parseURL(); err != nil {
 		return fmt.Errorf("--lease: %w", err)
 	}
-	isRaft := f.voters != nil
+	isRaft := f.voters != nil || f.peers.list != nil
 	switch {
 	case f.voter != "" && !isRaft:
 		return errors.New("--voter requires --lease raft://HOST:PORT,... with the addresses of all voters")
@@ -94,8 +96,8 @@ func (f *leaseFlags) check() error {
 	case f.voter != "" && !hasFixedPort(f.voter):
 		return fmt.Errorf("--voter is %q, must be HOST:PORT or :PORT, with the port that --lease has for it", f.voter)
 	case !f.hasTTL:
-	case f.url == "":
-		return errors.New("--lease-ttl requires --lease")
+	case !f.isSet():
+		return errors.New("--lease-ttl requires --lease or --self")
 	case isRaft && f.ttl < minRaftTTL:
 		return fmt.Errorf("--lease-ttl is %v, must be at least %v", f.ttl, minRaftTTL)
 	case !isRaft && (f.ttl < minEtcdTTL || f.ttl%time.Second != 0):
@@ -103,6 +105,9 @@ func (f *leaseFlags) check() error {
 	}
 	return nil
 }
+
+// isSet reports whether the flags name a lease.
+func (f *leaseFlags) isSet() bool { return f.url != "" || f.peers.list != nil }
 
 // exposesPassword reports whether the login to etcd would leave this machine without TLS, which always verifies etcd.
 func (f *leaseFlags) exposesPassword() bool {
@@ -174,9 +179,9 @@ func (f *leaseFlags) open(u leaseUser) (openLease, error) {
 	return etcdlease.Open(o)
 }
 
-// openForBroker returns the lease of a broker, or nil without --lease. It waits for the host names that it needs.
+// openForBroker returns the lease of a broker, or nil if it has none. It waits for the host names that it needs.
 func (f *leaseFlags) openForBroker(ctx context.Context, o *broker.Options) (openLease, error) {
-	if f.url == "" {
+	if !f.isSet() {
 		return nil, nil
 	}
 	if f.etcd.user != "" { // the login needs a member at once, and its error does not show a failed lookup
@@ -189,15 +194,23 @@ func (f *leaseFlags) openForBroker(ctx context.Context, o *broker.Options) (open
 		}
 	}
 	u := leaseUser{cluster: o.Cluster + "/" + o.Name, dir: o.Dir, security: o.Security, logger: o.Logger}
-	return whenResolved(ctx, o.Logger, func() (openLease, error) { return f.openWithin(ctx, u, o.Store.LockWait) })
+	open := func() (openLease, error) { return f.open(u) }
+	if f.peers.list != nil {
+		open = func() (openLease, error) { return f.openPeers(o, u) }
+	}
+	return whenResolved(ctx, o.Logger, func() (openLease, error) { return f.openWithin(ctx, open, o.Store.LockWait) })
 }
 
-// openWithin is open for a broker with --wait. The process that has the store also has the directory of the voter.
-func (f *leaseFlags) openWithin(ctx context.Context, u leaseUser, wait time.Duration) (openLease, error) {
+// openWithin opens the lease of a broker with --wait. The process that has the store also has the directory of the voter.
+// With --self it also has the port, which is opened first.
+func (f *leaseFlags) openWithin(
+	ctx context.Context, open func() (openLease, error), wait time.Duration,
+) (openLease, error) {
 	const poll = 20 * time.Millisecond
 	for until := time.Now().Add(wait); ; {
-		lease, err := f.open(u)
-		if !errors.Is(err, warmlog.ErrInUse) || !time.Now().Before(until) {
+		lease, err := open()
+		isTaken := errors.Is(err, warmlog.ErrInUse) || f.peers.list != nil && errors.Is(err, syscall.EADDRINUSE)
+		if !isTaken || !time.Now().Before(until) {
 			return lease, err
 		}
 		if !wake.Pause(ctx, poll) {

@@ -7,7 +7,8 @@
 // a store, ignore SIGHUP and outlast the reader of their log: see log.go.
 //
 // Each command has a file of its own. The commands that work at a running broker talk to it through the files
-// client*.go. The state that they show is defined in internal/node/groupstate.
+// client*.go. Those that also work at an embedded node use the interface in target.go. The state that they show is
+// defined in internal/node/groupstate.
 package main
 
 import (
@@ -146,6 +147,11 @@ accept the --advertise address of the master. A command fails if the broker does
 within --timeout. Its change can still take effect, and is safe to repeat, but send may then
 store a message twice.
 
+--node names a node that a program embeds, by its replication port, which is Self in package
+cluster. It needs that port's --secret-file, and --tls-ca if it has TLS. status, lags, topics,
+reset, trim, dead-letters, promote and remove-node work at any node of a group. The node passes
+a change on to its master, and logs it.
+
 The commands that read or repair a store fail for a directory that is no store. If the log
 lacks a part that retention has not deleted, cat, get, find, inspect, lags, verify and
 backup report that, and their exit code is 1.
@@ -179,7 +185,8 @@ func (a *app) addCommands(root *cobra.Command) {
 		}
 	}
 	add("Demo and Server", a.demo(), a.serve(), a.arbiter(), a.nameService())
-	add("Running Broker", a.status(), a.lags(), a.send(), a.topics(), a.groups(), a.users(), a.reset(), a.trim())
+	add("Running Broker", a.status(), a.lags(), a.send(), a.topics(), a.groups(), a.users(), a.reset(), a.trim(),
+		a.deadLetters())
 	add("Replication", a.promote(), a.inSync(), a.cluster(), a.voters(), a.removeNode(), a.giveUp())
 	add("Store Inspection", a.inspect(), a.cat(), a.find(), a.get(), a.residency())
 	add("Backup and Repair", a.backup(), a.verify(), a.repair(), a.diff(), a.restore(), a.archive())

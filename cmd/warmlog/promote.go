@@ -10,10 +10,10 @@ import (
 )
 
 func (a *app) promote() *cobra.Command {
-	var broker brokerFlags
+	var f targetFlags
 	var force bool
 	cmd := &cobra.Command{
-		Use:   "promote --broker HOST:PORT",
+		Use:   "promote (--broker | --node) HOST:PORT",
 		Short: "Make a running slave the master",
 		Long: `promote makes the slave at --broker the master, and prints its state as status does, once
 the other brokers follow it. The slave first copies what it lacks from the brokers that run.
@@ -39,36 +39,42 @@ A former master can return with messages that slaves had confirmed, but that the
 lacks. It then keeps them and does not follow, and both brokers report the conflict. To give
 those messages up, run the command with --force at the present master.
 
+The same holds for an embedded slave at --node. A node of package cluster has a lease.
+
 With access control the user needs Get and Update on the cluster.`,
 		Example: `  warmlog promote --broker 127.0.0.1:10921
   warmlog promote --broker 127.0.0.1:10921 --force`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return broker.use(cmd, func(c *client) error { return a.runPromote(c, force) })
+			return a.useTarget(cmd, &f, func(c target) error { return a.runPromote(c, force) })
 		},
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "promote the broker although messages may be lost")
-	broker.require(cmd)
+	cmd.Flags().BoolVar(&force, "force", false, "promote the slave although messages may be lost")
+	f.require(cmd)
 	return cmd
 }
 
-func (a *app) runPromote(c *client, force bool) error {
+func (a *app) runPromote(c target, force bool) error {
 	before, err := c.state()
 	if err != nil {
 		return err
 	}
-	change := "brokerId=0"
-	if force {
-		change += ",force"
-	}
-	_, err = c.change(newRequest(remoting.UpdateBrokerConfig, []byte(change)), "warmlog status shows the role")
-	switch {
+	switch err := c.promote(force); {
 	case err != nil && !force && strings.Contains(err.Error(), "a forced promotion loses"):
 		return fmt.Errorf("%w; to accept that loss, set --force", err)
 	case err != nil:
 		return err
 	case before.Role == groupstate.Master && !force:
-		a.note("the broker is the master already")
+		a.note("the " + c.kind() + " is the master already")
 	}
-	return a.printStateAfter(c, before, "the broker is the master")
+	return a.printStateAfter(c, before, "the "+c.kind()+" is the master")
+}
+
+func (c *client) promote(force bool) error {
+	change := "brokerId=0"
+	if force {
+		change += ",force"
+	}
+	_, err := c.change(newRequest(remoting.UpdateBrokerConfig, []byte(change)), "warmlog status shows the role")
+	return err
 }

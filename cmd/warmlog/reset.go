@@ -2,10 +2,8 @@ package main
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -17,7 +15,7 @@ import (
 func (a *app) reset() *cobra.Command {
 	var f resetFlags
 	cmd := &cobra.Command{
-		Use:   "reset --broker HOST:PORT --group GROUP --topic TOPIC (--to TIME | --offset OFFSETS)",
+		Use:   "reset (--broker | --node) HOST:PORT --group GROUP --topic TOPIC (--to TIME | --offset OFFSETS)",
 		Short: "Make a consumer group continue at a time or at offsets",
 		Long: `reset makes a group continue at the first message that was stored at or after a time, in each
 queue of a topic. It prints the former and the new offsets. A time is written as for find:
@@ -36,23 +34,39 @@ request, and first finish the messages that they have. Groups that broadcast kee
 offsets in their clients, and cannot be reset. RocketMQ's Go client takes about 20 s to follow.
 If it stops in the first seconds, it can commit its former offset and so undo the reset.
 
+At an embedded node the group needs an offset in the topic, so it must have run before. It can
+also be a work queue. That one moves like a group that pops, and its running jobs lose their receipts.
+
 The command changes one broker group, at its master, and is safe to repeat. With access
 control the user needs Update on the group and the topic, and Get on both to see the former
 offsets or for --dry-run.`,
 		Example: `  warmlog reset --broker 127.0.0.1:10911 --group billing --topic orders --to '2h ago' --dry-run
   warmlog reset --broker 127.0.0.1:10911 --group billing --topic orders --queue 3 --to now
-  warmlog reset --broker 127.0.0.1:10911 --group billing --topic orders --offset 0=5000,1=4870`,
+  warmlog reset --broker 127.0.0.1:10911 --group billing --topic orders --offset 0=5000,1=4870
+  warmlog reset --node 10.0.0.1:7000 --secret-file secret --group senders --topic mails --to 0`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := f.check(cmd.Flags().Changed); err != nil {
 				return misuse{err}
 			}
 			a.noteReading("to", f.to)
-			return a.useMaster(cmd, &f.broker, func(c *client) error { return a.runReset(c, &f) })
+			return a.useGroup(cmd, &f.target, func(c target) error { return a.runReset(c, &f) })
 		},
 	}
 	f.register(cmd)
 	return cmd
+}
+
+// resetTarget is the part of a target that reset needs.
+type resetTarget interface {
+	// formerOffsets returns the lags of the group in the topic, or none if the user may not see them. An error ends the
+	// command.
+	formerOffsets(f *resetFlags) ([]progress.Lag, error)
+	queueBounds(topic string, queue int32) (first, end int64, err error)
+	offsetByTime(topic string, queue int32, millis int64) (int64, error)
+	// moveGroup moves the group in a queue, or in all if that is negative. Without an offset it moves to the time of
+	// --to. remark is for the operator, and may be empty.
+	moveGroup(f *resetFlags, queue int32, offset *int64) (moved []queueOffset, remark string, err error)
 }
 
 // resetJSON is the result of reset for one queue. The figures that need the permission Get can be absent.
@@ -66,20 +80,19 @@ type resetJSON struct {
 	DryRun       bool   `json:"dryRun,omitempty"`
 }
 
-func (a *app) runReset(c *client, f *resetFlags) error {
-	before, err := c.groupLags(f.group, f.topic)
-	// After a refusal, the reset has the better reason, or needs no former offsets.
-	if errors.Is(err, errNoAnswer) || err != nil && f.dryRun {
+func (a *app) runReset(c target, f *resetFlags) error {
+	before, err := c.formerOffsets(f)
+	if err != nil {
 		return err
 	}
 	var moved []queueOffset
 	switch {
 	case f.dryRun:
-		moved, err = c.previewReset(f)
+		moved, err = previewReset(c, f)
 	case f.offsets != nil:
 		moved, err = a.resetToOffsets(c, f)
 	default:
-		moved, err = a.sendReset(c, f, f.queue, "timestamp", f.to.First)
+		moved, err = a.sendReset(c, f, f.queue, nil)
 	}
 	if err != nil && len(moved) == 0 {
 		return err
@@ -103,45 +116,25 @@ func (a *app) runReset(c *client, f *resetFlags) error {
 	return cmp.Or(err, printed)
 }
 
-// sendReset moves the group in a queue, or in all if that is negative. target is the field timestamp or offset.
-func (a *app) sendReset(c *client, f *resetFlags, queue int32, target string, value int64) ([]queueOffset, error) {
-	request := newRequest(remoting.ResetOffset, nil)
-	request.Fields.Set("group", f.group)
-	request.Fields.Set("topic", f.topic)
-	request.Fields.Set("queueId", fmt.Sprint(queue))
-	request.Fields.Set(target, strconv.FormatInt(value, 10))
-	if target == "offset" {
-		// RocketMQ 4 ignores queue and offset. A move to the end that must skip no message changes nothing there.
-		request.Fields.Set("timestamp", "-1")
-		request.Fields.Set("isForce", "false")
-	} else {
-		request.Fields.Set("isForce", "true") // it may skip messages
+// sendReset is moveGroup that prints the remark.
+func (a *app) sendReset(c target, f *resetFlags, queue int32, offset *int64) ([]queueOffset, error) {
+	moved, remark, err := c.moveGroup(f, queue, offset)
+	if remark != "" {
+		a.note(remark)
 	}
-	answer, err := c.change(request, "warmlog lags shows the offsets")
-	if err != nil {
-		return nil, err
-	}
-	if answer.Remark != "" {
-		a.note(answer.Remark)
-	}
-	rows, err := parseOffsetTable[int64](answer.Body)
-	var moved []queueOffset
-	for _, row := range rows {
-		moved = append(moved, queueOffset{row.QueueID, row.value})
-	}
-	return moved, c.malformed(err)
+	return moved, err
 }
 
 // resetToOffsets needs a request for each queue. After an error it returns the queues that it has reset.
-func (a *app) resetToOffsets(c *client, f *resetFlags) (moved []queueOffset, err error) {
+func (a *app) resetToOffsets(c target, f *resetFlags) (moved []queueOffset, err error) {
 	// One wrong offset must not leave the group half moved. A user without Get has only the checks of the broker.
-	if err := c.checkOffsets(f.topic, f.offsets); err != nil && !isRefusal(err, remoting.NoPermission) {
+	if err := checkOffsets(c, f.topic, f.offsets); err != nil && !isRefusal(err, remoting.NoPermission) {
 		return nil, err
 	}
 	for _, to := range f.offsets {
-		got, err := a.sendReset(c, f, to.queue, "offset", to.offset)
+		got, err := a.sendReset(c, f, to.queue, &to.offset)
 		if err == nil && !slices.Contains(got, to) {
-			err = fmt.Errorf("the broker at %s cannot reset a group to an offset", c.address)
+			err = fmt.Errorf("this %s cannot reset a group to an offset", c.kind())
 		}
 		if err != nil {
 			return moved, fmt.Errorf("%d of %d queues are reset; queue %d: %w",
@@ -153,20 +146,16 @@ func (a *app) resetToOffsets(c *client, f *resetFlags) (moved []queueOffset, err
 }
 
 // checkOffsets returns an error unless the queues exist, and each offset is that of a message or of the end.
-func (c *client) checkOffsets(name string, offsets []queueOffset) error {
-	topic, err := c.topic(name)
+func checkOffsets(c target, name string, offsets []queueOffset) error {
+	topic, err := c.describeTopic(name)
 	if err != nil {
 		return err
 	}
 	for _, to := range offsets {
-		if err := checkQueue(name, &topic, to.queue); err != nil {
+		if err := checkQueue(name, &topic.Topic, to.queue); err != nil {
 			return err
 		}
-		first, err := c.offset(queueRequest(remoting.GetMinOffset, name, to.queue))
-		if err != nil {
-			return err
-		}
-		end, err := c.offset(queueRequest(remoting.GetMaxOffset, name, to.queue))
+		first, end, err := c.queueBounds(name, to.queue)
 		if err != nil {
 			return err
 		}
@@ -186,23 +175,16 @@ func checkQueue(name string, topic *tables.Topic, queue int32) error {
 }
 
 // previewReset returns the offsets that a reset would select, by requests that only read.
-func (c *client) previewReset(f *resetFlags) (targets []queueOffset, err error) {
-	groups, err := c.groups()
-	if err != nil && !isRefusal(err, remoting.NoPermission) {
-		return nil, err
-	}
-	if _, exists := groups[f.group]; err == nil && !exists {
-		return nil, fmt.Errorf("group %s does not exist", f.group)
-	}
+func previewReset(c target, f *resetFlags) (targets []queueOffset, err error) {
 	if f.offsets != nil {
-		if err := c.checkOffsets(f.topic, f.offsets); err != nil {
+		if err := checkOffsets(c, f.topic, f.offsets); err != nil {
 			return nil, err
 		}
 		return f.offsets, nil
 	}
-	topic, err := c.topic(f.topic)
+	topic, err := c.describeTopic(f.topic)
 	if err == nil {
-		err = checkQueue(f.topic, &topic, f.queue)
+		err = checkQueue(f.topic, &topic.Topic, f.queue)
 	}
 	if err != nil {
 		return nil, err
@@ -212,9 +194,7 @@ func (c *client) previewReset(f *resetFlags) (targets []queueOffset, err error) 
 		from, to = f.queue, f.queue+1
 	}
 	for queue := from; queue < to; queue++ {
-		request := queueRequest(remoting.SearchOffsetByTimestamp, f.topic, queue)
-		request.Fields.Set("timestamp", strconv.FormatInt(f.to.First, 10))
-		offset, err := c.offset(request)
+		offset, err := c.offsetByTime(f.topic, queue, f.to.First)
 		if err != nil {
 			return nil, err
 		}

@@ -19,7 +19,7 @@ type resetFlags struct {
 	to           typed.Time
 	offsetTexts  []string
 	dryRun       bool
-	broker       brokerFlags
+	target       targetFlags
 
 	offsets []queueOffset // set by check, sorted by queue; nil with --to
 }
@@ -42,7 +42,7 @@ func (f *resetFlags) register(cmd *cobra.Command) {
 	for _, name := range []string{"group", "topic"} {
 		_ = cmd.MarkFlagRequired(name)
 	}
-	f.broker.require(cmd)
+	f.target.require(cmd)
 }
 
 func (f *resetFlags) check(changed func(name string) bool) (err error) {

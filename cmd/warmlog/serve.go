@@ -29,7 +29,8 @@ func (a *app) serve() *cobra.Command {
 master with its own name service, reachable from this machine only.
 
 A port that other machines can reach needs credentials: --admin-file for --listen and
---name-service, and --secret-file or --tls-ca for --ha and --voter. --trusted-network does without.
+--name-service, and --secret-file or --tls-ca for --self, --ha and --voter. --trusted-network
+does without.
 
 If a host name in its own addresses does not resolve yet, as in a new container, it waits for it.
 
@@ -45,9 +46,16 @@ restarts, maybe with a new disk, then first copies the messages that it lacks. I
 for one slave before it acknowledges a message, unless --in-sync names another number.
 warmlog status shows the state of the group, and warmlog promote makes a slave the master.
 
-With --lease the brokers, which have ids above 0, elect their master. --lease lists three or
-five voters, and each broker runs one of them with --voter. Two brokers need warmlog arbiter
-as the third. --lease can name an etcd instead.
+With --self and --peers, three or five brokers elect their master. All have the same --peers,
+--secret-file and --namesrv, and a new group begins when all of them run. The log and the voter
+of a broker share the port of --self. It is open on all interfaces if its host is a name, and
+--ha can choose another address for it. The default of --broker-id is derived from --self. To
+add brokers, start them with the longer list, and restart the others with it, one by one.
+warmlog cluster and warmlog voters reach the group with --lease raft:// and the same list.
+
+--lease is the long form of that, for brokers with ids above 0. It lists three or five voters,
+and each broker runs one of them with --voter. Two brokers need warmlog arbiter as the third.
+--lease can name an etcd instead. All that is said of --lease also holds for --self.
 A message is acknowledged once a majority of the in-sync set has it: see warmlog cluster.
 By default, three brokers keep two copies while one of them is down, and five keep three.
 If most of that set is lost, run warmlog promote --force at one broker: an unclean election.
@@ -69,6 +77,8 @@ By default no message is deleted, and sends are refused above 90 % disk use. --r
   warmlog serve -c broker.conf -n 'ns1:9876;ns2:9876' --admin-file admin --secret-file secret
   warmlog serve --dir /data/slave --broker-id 1 --namesrv 127.0.0.1:9876 --listen 127.0.0.1:10921 \
       --ha 127.0.0.1:10922
+  warmlog serve /data/a --self a:10912 --peers a:10912,b:10912,c:10912 --secret-file secret \
+      --namesrv ns1:9876 --listen :10911 --admin-file admin
   warmlog serve /data/a --broker-id 1 --namesrv ns1:9876 --listen :10911 --ha :10912 \
       --lease raft://a:10913,b:10913,c:10913 --voter :10913 --init --admin-file admin --secret-file secret`,
 		Args: optionalDir,

@@ -89,11 +89,12 @@ func (f *serveFlags) register(cmd *cobra.Command) {
 	registerDeadAfter(cmd, &f.deadAfter)
 	config.Assign(flags, config.Replication)
 
+	f.lease.peers.register(cmd)
 	f.lease.register(cmd)
 	f.lease.registerVoter(cmd)
 	f.lease.registerTTL(cmd)
-	flags.BoolVar(&f.init, "init", false, "with --lease, let this broker be the first master of a new cluster; "+
-		"no effect once its store has been a master or slave")
+	flags.BoolVar(&f.init, "init", false, "with --lease, let this broker be the first master of a new cluster, "+
+		"once the brokers beside the voters have answered; no effect once its store has been a master or slave")
 	config.Assign(flags, config.Election)
 
 	f.security.register(cmd)
@@ -136,6 +137,9 @@ func (f *serveFlags) raiseMemory(logger *slog.Logger) {
 
 // check validates the flags, and sets the defaults that depend on others.
 func (f *serveFlags) check() error {
+	if err := f.checkPeers(); err != nil {
+		return err
+	}
 	if (len(f.NameServers) > 0 || f.ID != 0) && !f.given.Has("name-service") {
 		f.nameService = ""
 	}
@@ -155,7 +159,6 @@ func (f *serveFlags) check() error {
 	if err := f.table.CheckOpposites(func(name string) bool { return slices.Contains(f.given, name) }); err != nil {
 		return err
 	}
-	hasLease := f.lease.url != ""
 	switch {
 	case f.Dir == "" || f.Name == "" || f.Listen == "" || f.HA == "":
 		return errors.New("--dir, --broker-name, --listen and --ha must not be empty")
@@ -163,6 +166,15 @@ func (f *serveFlags) check() error {
 		return errors.New("--reveal-passwords requires --admin-file")
 	case f.grace < 0:
 		return errors.New("--grace must not be negative")
+	}
+	return f.checkRole()
+}
+
+// checkRole refuses flags that leave it unclear how the broker finds its master.
+func (f *serveFlags) checkRole() error {
+	switch hasLease := f.lease.isSet(); {
+	case f.lease.peers.list != nil && (f.ID == 0 || f.protocol != "warmlog"):
+		return errors.New("--self excludes --broker-id 0 and --protocol rocketmq")
 	case hasLease && (f.ID == 0 || f.protocol != "warmlog" || len(f.replicas) > 0 || f.MasterHA != ""):
 		return errors.New("--lease requires a --broker-id above 0, and excludes --replica, --master-ha and " +
 			"--protocol rocketmq")
@@ -207,7 +219,7 @@ func (f *serveFlags) options() (o broker.Options, err error) {
 	o = broker.Options{
 		Dir: f.Dir, Cluster: f.Cluster, Name: f.Name, ID: f.ID,
 		Listen: f.Listen, Address: f.Advertise, HA: f.HA, HAAddress: f.AdvertiseHA, NameServers: f.NameServers,
-		Acks: f.InSync, Replicas: f.replicas, AcceptLoss: f.acceptLoss && f.lease.url == "", Init: f.init,
+		Acks: f.InSync, Replicas: f.replicas, AcceptLoss: f.acceptLoss && !f.lease.isSet(), Init: f.init,
 		DeadAfter: f.deadAfter, AllowUnsigned: f.allowUnsigned, AbandonState: f.abandonState,
 		RevealPasswords: f.revealPasswords, NoSlaveRead: !f.SlaveRead, Zone: f.Zone,
 		NoProducers: f.Permission&config.Write == 0, NoConsumers: f.Permission&config.Read == 0,

@@ -17,8 +17,8 @@ const (
 	settleInterval = 50 * time.Millisecond
 )
 
-// printStateAfter prints the settled state of a broker that has carried out a change. before is its state until then.
-func (a *app) printStateAfter(c *client, before *groupstate.State, change string) error {
+// printStateAfter prints the settled state of a target that has carried out a change. before is its state until then.
+func (a *app) printStateAfter(c target, before *groupstate.State, change string) error {
 	deadline := time.Now().Add(settleLimit)
 	for last := (*groupstate.State)(nil); ; {
 		s, err := c.state()
@@ -31,7 +31,7 @@ func (a *app) printStateAfter(c *client, before *groupstate.State, change string
 		if len(awaited) == 0 && isSteady {
 			return a.printState(s)
 		}
-		if time.Now().After(deadline) || !wake.Pause(c.alive, settleInterval) {
+		if time.Now().After(deadline) || !wake.Pause(a.running.Context(), settleInterval) {
 			if len(awaited) > 0 {
 				a.note(escaped(change + ", and still waits for " + strings.Join(awaited, ", ")))
 			}

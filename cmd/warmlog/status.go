@@ -10,23 +10,24 @@ import (
 )
 
 func (a *app) status() *cobra.Command {
-	var broker brokerFlags
+	var f targetFlags
 	cmd := &cobra.Command{
-		Use:   "status --broker HOST:PORT",
-		Short: "Show the state of a running broker and its group",
-		Long: `status shows the role and the epoch of a broker, whether it accepts messages, the number of
-slaves that must have a message, and its faults and conditions. A master lists its slaves,
+		Use:   "status (--broker | --node) HOST:PORT",
+		Short: "Show the state of a running broker or node, and of its group",
+		Long: `status shows the role and the epoch of a broker or node, whether it accepts messages, the number
+of slaves that must have a message, and its faults and conditions. A master lists its slaves,
 and the bytes that each lacks. A slave shows its master. Without a connection, that figure is
 unknown, and absent in JSON. An archive has its size and lag. docs/reference/conditions.md
 explains each fault and condition.
 
-The exit code is 0 if the broker answers, whatever its state. The connection always uses
+The exit code is 0 if it answers, whatever its state. The connection to a broker always uses
 TLS. With access control the user needs Get on the cluster.`,
 		Example: `  warmlog status --broker 127.0.0.1:10911
-  warmlog status --broker broker-a.example.com:10911 --admin-file /etc/warmlog/admin --tls-ca ca.pem --json`,
+  warmlog status --broker broker-a.example.com:10911 --admin-file /etc/warmlog/admin --tls-ca ca.pem --json
+  warmlog status --node 10.0.0.1:7000 --secret-file secret`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return broker.use(cmd, func(c *client) error {
+			return a.useTarget(cmd, &f, func(c target) error {
 				s, err := c.state()
 				if err != nil {
 					return err
@@ -35,7 +36,7 @@ TLS. With access control the user needs Get on the cluster.`,
 			})
 		},
 	}
-	broker.require(cmd)
+	f.require(cmd)
 	return cmd
 }
 
@@ -44,7 +45,11 @@ func (a *app) printState(s *groupstate.State) error {
 		return writeJSON(a.out, s)
 	}
 	line := func(name, text string) { printf(a.out, "%-10s %s\n", name, escaped(text)) }
-	line("broker", s.Cluster+"/"+s.Broker)
+	if s.Broker != "" {
+		line("broker", s.Cluster+"/"+s.Broker)
+	} else {
+		line("cluster", s.Cluster)
+	}
 	if s.Node != "" {
 		line("node", s.Node)
 	}

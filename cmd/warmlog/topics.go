@@ -1,19 +1,19 @@
 package main
 
 import (
-	"bytes"
-	"encoding/json"
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/broker/typed"
 	"github.com/warmlog/warmlog/internal/files/tables"
+	"github.com/warmlog/warmlog/node"
 )
 
 // The permissions of a topic. Source: PermName.
@@ -27,73 +27,60 @@ var accessNames = map[int32]string{
 	permRead | permWrite: "read-write", permRead: "read-only", permWrite: "write-only", 0: "none",
 }
 
-// ageAttribute is the attribute of a topic with the hours for which it keeps messages. It counts only if the topic has
-// ageMember, which a broker adds when a request sets the attribute.
-const (
-	ageAttribute = "reserve.time"
-	ageMember    = `"warmlogReserveTime"`
-)
+// topicTarget is the part of a target that the commands for topics need.
+type topicTarget interface {
+	// describeTopics returns the topics by name. all includes those that a broker has for itself.
+	describeTopics(all bool) (map[string]topicInfo, error)
+	// describeTopic fails for an unknown topic with a refusal that has the code TopicNotExist.
+	describeTopic(name string) (topicInfo, error)
+	// setTopic gives a topic the settings of the flags. It creates the topic if old is nil.
+	setTopic(name string, old *topicInfo, f *topicFlags) error
+	// deleteTopic succeeds for an unknown topic, too.
+	deleteTopic(name string) error
+}
+
+// topicInfo describes a topic of a broker or a node. A limit of 0 is none.
+type topicInfo struct {
+	tables.Topic
+	maxAge                time.Duration
+	maxMessages, maxBytes int64 // of each queue; only a node has them
+}
 
 func (a *app) topics() *cobra.Command {
 	cmd := a.listTopics("topics")
-	cmd.Short = "List, create, change and delete the topics of a running broker"
+	cmd.Short = "List, create, change and delete the topics of a running broker or node"
 	cmd.Long = `topics works with the topics of one broker group. Without a subcommand it lists them. If
-several groups of brokers have a topic, run the command for each of them.`
+several groups of brokers have a topic, run the command for each of them.
+
+With --node it works with the topics of embedded nodes. Those have no --access, and their
+queues can only grow.`
 	cmd.AddCommand(a.listTopics("list"), a.createTopic(), a.changeTopic(), a.deleteTopic())
 	return cmd
 }
 
 func (a *app) listTopics(name string) *cobra.Command {
-	var broker brokerFlags
+	var f targetFlags
 	var all bool
 	cmd := &cobra.Command{
-		Use:   name + " --broker HOST:PORT",
+		Use:   name + " (--broker | --node) HOST:PORT",
 		Short: "List the topics",
 		Long: `list prints each topic with its queues, its access, and its retention if it has one of its
 own. With access control the user needs List on Topic:*.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return broker.use(cmd, func(c *client) error { return a.runListTopics(c, all) })
+			return a.useTarget(cmd, &f, func(c target) error {
+				topics, err := c.describeTopics(all)
+				if err != nil {
+					return err
+				}
+				a.noteSlave(c)
+				return a.printTopics(topics)
+			})
 		},
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "include the topics that the broker has for itself")
-	broker.require(cmd)
+	f.require(cmd)
 	return cmd
-}
-
-func (a *app) runListTopics(c *client, all bool) error {
-	topics, err := c.topics()
-	if err != nil {
-		return err
-	}
-	if !all {
-		own, err := c.systemTopics()
-		if err != nil {
-			return err
-		}
-		for _, name := range own {
-			delete(topics, name)
-		}
-	}
-	a.noteSlave(c)
-	return a.printTopics(topics)
-}
-
-// systemTopics returns the topics that a broker has for itself. RocketMQ's request lacks those that are named after the
-// cluster and the broker.
-func (c *client) systemTopics() ([]string, error) {
-	answer, err := c.ask(newRequest(remoting.GetSystemTopicsInBroker, nil))
-	if err != nil {
-		return nil, err
-	}
-	var list struct{ TopicList []string }
-	if err := json.Unmarshal(answer.Body, &list); err != nil {
-		return nil, c.malformed(err)
-	}
-	if s, _ := c.parseHAStatus(c.greeting); s.Own != nil {
-		return append(list.TopicList, s.Own.Cluster, s.Own.Broker), nil
-	}
-	return list.TopicList, nil
 }
 
 // topicJSON is a topic as the commands print it.
@@ -104,28 +91,55 @@ type topicJSON struct {
 	Access      string            `json:"access"`
 	Hours       int64             `json:"retentionHours,omitempty"`
 	Attributes  map[string]string `json:"attributes,omitempty"`
+	// Only a node has the following limits. MaxAge is "forever", or an age that is no number of whole hours.
+	MaxAge      string `json:"maxAge,omitempty"`
+	MaxMessages int64  `json:"maxMessages,omitempty"`
+	MaxBytes    int64  `json:"maxBytes,omitempty"`
 }
 
-func (a *app) printTopics(topics map[string]tables.Topic) error {
+func (t *topicInfo) row(name string) topicJSON {
+	row := topicJSON{
+		Topic: name, ReadQueues: t.ReadQueues, WriteQueues: t.WriteQueues, Attributes: t.Attributes,
+		Access: accessNames[t.Perm&(permRead|permWrite)], MaxMessages: t.maxMessages, MaxBytes: t.maxBytes,
+	}
+	switch {
+	case t.maxAge == node.Forever:
+		row.MaxAge = "forever"
+	case t.maxAge%time.Hour != 0:
+		row.MaxAge = t.maxAge.String()
+	default:
+		row.Hours = int64(t.maxAge / time.Hour)
+	}
+	return row
+}
+
+// retention returns the limits for the table.
+func (t *topicJSON) retention() string {
+	var limits []string
+	if t.Hours > 0 || t.MaxAge != "" {
+		limits = append(limits, cmp.Or(t.MaxAge, fmt.Sprint(t.Hours, "h")))
+	}
+	if t.MaxMessages > 0 {
+		limits = append(limits, fmt.Sprint(t.MaxMessages, " messages a queue"))
+	}
+	if t.MaxBytes > 0 {
+		limits = append(limits, size(t.MaxBytes)+" a queue")
+	}
+	return cmp.Or(strings.Join(limits, ", "), "-")
+}
+
+func (a *app) printTopics(topics map[string]topicInfo) error {
 	var rows []topicJSON
 	for _, name := range slices.Sorted(maps.Keys(topics)) {
 		t := topics[name]
-		access := accessNames[t.Perm&(permRead|permWrite)]
-		var hours int64
-		if bytes.Contains(t.Rest, []byte(ageMember)) {
-			hours, _ = strconv.ParseInt(t.Attributes[ageAttribute], 10, 64) // 0 if it was removed
-		}
-		rows = append(rows, topicJSON{name, t.ReadQueues, t.WriteQueues, access, max(hours, 0), t.Attributes})
+		rows = append(rows, t.row(name))
 	}
 	return printTable(a, "topic\tqueues\taccess\tretention", rows, func(t topicJSON) []string {
-		queues, retention := fmt.Sprint(t.ReadQueues), "-"
+		queues := fmt.Sprint(t.ReadQueues)
 		if t.WriteQueues != t.ReadQueues {
 			queues = fmt.Sprintf("%d to read, %d to write", t.ReadQueues, t.WriteQueues)
 		}
-		if t.Hours > 0 {
-			retention = fmt.Sprint(t.Hours, "h")
-		}
-		return []string{t.Topic, queues, t.Access, retention}
+		return []string{t.Topic, queues, t.Access, t.retention()}
 	})
 }
 
@@ -134,9 +148,10 @@ type topicFlags struct {
 	queues    int32
 	access    string
 	retention time.Duration
-	broker    brokerFlags
+	target    targetFlags
 
-	perm int32 // set by check
+	changed func(flag string) bool
+	perm    int32 // set by check
 }
 
 // register adds the flags, with defaults for the first two.
@@ -146,16 +161,19 @@ func (f *topicFlags) register(cmd *cobra.Command, queues int32, access string) {
 	flags.StringVar(&f.access, "access", access, "what the routes allow: read-write, read-only, write-only or none")
 	flags.Var(typed.Duration(&f.retention, 0), "retention",
 		"how long the topic keeps messages, in whole hours; 0 for the --retention of the broker")
-	f.broker.require(cmd)
+	f.changed = flags.Changed
+	f.target.require(cmd)
 }
 
-func (f *topicFlags) check(changed func(name string) bool) error {
+func (f *topicFlags) check() error {
 	switch {
-	case changed("queues") && f.queues < 1:
+	case f.changed("access") && f.changed(nodeFlag):
+		return errors.New("--access requires --broker: the topics of a node allow reads and writes")
+	case f.changed("queues") && f.queues < 1:
 		return errors.New("--queues must be positive")
 	case f.retention < 0 || f.retention%time.Hour != 0:
 		return errors.New("--retention must be a number of whole hours, as in 12h or 30d")
-	case f.access == "" && !changed("access"):
+	case f.access == "" && !f.changed("access"):
 		return nil
 	}
 	for perm, name := range accessNames {
@@ -167,75 +185,73 @@ func (f *topicFlags) check(changed func(name string) bool) error {
 	return fmt.Errorf("--access must be read-write, read-only, write-only or none, not %.50q", f.access)
 }
 
-// apply returns a topic with the flags that were given, and the change of its attributes in the form of a request.
-func (f *topicFlags) apply(t tables.Topic, changed func(name string) bool) (_ tables.Topic, attributes string) {
-	if changed("queues") {
-		t.ReadQueues, t.WriteQueues = f.queues, f.queues
-	}
-	if changed("access") {
-		t.Perm = t.Perm&^(permRead|permWrite) | f.perm
-	}
-	copied := map[string]string{}
-	maps.Copy(copied, t.Attributes)
-	t.Attributes = copied
-	switch _, hasAge := copied[ageAttribute]; {
-	case f.retention > 0:
-		t.Attributes[ageAttribute] = fmt.Sprint(int64(f.retention / time.Hour))
-		attributes = "+" + ageAttribute + "=" + t.Attributes[ageAttribute]
-	case changed("retention") && hasAge:
-		delete(t.Attributes, ageAttribute)
-		attributes = "-" + ageAttribute
-	}
-	return t, attributes
-}
-
 func (a *app) createTopic() *cobra.Command {
 	var f topicFlags
 	cmd := &cobra.Command{
-		Use:   "create TOPIC --broker HOST:PORT",
+		Use:   "create TOPIC (--broker | --node) HOST:PORT",
 		Short: "Create a topic",
 		Long: `create creates a topic at a master. It is safe to repeat: if the topic exists, it fails only
 if that has other settings than the given flags. With access control the user needs Create
-and Get on the topic.`,
+and Get on the topic.
+
+A node refuses messages beyond the --queues of a topic, and node.QueueOf needs 64. Without that
+flag, the topic of a node gets each queue with its first message.`,
 		Example: `  warmlog topics create orders --broker 127.0.0.1:10911 --queues 16 --retention 30d`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			changed := cmd.Flags().Changed
-			if err := f.check(changed); err != nil {
+			if err := f.check(); err != nil {
 				return misuse{err}
 			}
-			return a.useMaster(cmd, &f.broker, func(c *client) error {
-				return a.runCreateTopic(c, args[0], &f, changed)
-			})
+			return a.useGroup(cmd, &f.target, func(c target) error { return a.runCreateTopic(c, args[0], &f) })
 		},
 	}
 	f.register(cmd, 8, accessNames[permRead|permWrite])
 	return cmd
 }
 
-// runCreateTopic looks the topic up first, because the request would replace an existing one.
-func (a *app) runCreateTopic(c *client, name string, f *topicFlags, changed func(name string) bool) error {
-	old, err := c.topic(name)
-	isNew := isRefusal(err, remoting.TopicNotExist)
-	if isNew {
-		old = tables.Topic{ReadQueues: f.queues, WriteQueues: f.queues, Perm: f.perm, FilterType: "SINGLE_TAG"}
-	} else if err != nil {
+// runCreateTopic looks the topic up first, because the request to a broker would replace an existing one.
+func (a *app) runCreateTopic(c target, name string, f *topicFlags) error {
+	switch old, err := c.describeTopic(name); {
+	case isRefusal(err, remoting.TopicNotExist):
+		return a.setTopic(c, name, nil, f)
+	case err != nil:
+		return err
+	case !f.matches(&old):
+		return fmt.Errorf("topic %s exists with other settings; to change them, run 'warmlog topics change'", name)
+	default:
+		return a.setTopic(c, name, &old, f)
+	}
+}
+
+// matches reports whether a topic has the settings of the flags that were given.
+func (f *topicFlags) matches(t *topicInfo) bool {
+	hasQueues := t.ReadQueues == f.queues && t.WriteQueues == f.queues
+	hasAccess := t.Perm&(permRead|permWrite) == f.perm
+	hasRetention := t.maxAge == f.retention
+	if hours, exists := t.Attributes[ageAttribute]; exists { // RocketMQ has it without ageMember
+		hasRetention = f.retention > 0 && hours == f.hours()
+	}
+	holds := func(flag string, isSame bool) bool { return isSame || !f.changed(flag) }
+	return holds("queues", hasQueues) && holds("access", hasAccess) && holds("retention", hasRetention)
+}
+
+// setTopic creates or changes a topic, and prints it.
+func (a *app) setTopic(c target, name string, old *topicInfo, f *topicFlags) error {
+	if err := c.setTopic(name, old, f); err != nil {
 		return err
 	}
-	t, attributes := f.apply(old, changed)
-	isSame := t.ReadQueues == old.ReadQueues && t.WriteQueues == old.WriteQueues && t.Perm == old.Perm &&
-		maps.Equal(t.Attributes, old.Attributes)
-	if !isNew && !isSame {
-		return fmt.Errorf("topic %s exists with other settings; to change them, run 'warmlog topics change'", name)
+	stored, err := c.describeTopic(name)
+	if err != nil {
+		return err
 	}
-	return a.setTopic(c, name, &t, attributes)
+	return a.printTopics(map[string]topicInfo{name: stored})
 }
 
 func (a *app) changeTopic() *cobra.Command {
 	var f topicFlags
 	var force bool
 	cmd := &cobra.Command{
-		Use:   "change TOPIC --broker HOST:PORT",
+		Use:   "change TOPIC (--broker | --node) HOST:PORT",
 		Short: "Change the queues, access or retention of a topic",
 		Long: `change changes the given settings of a topic at a master, and keeps its other ones. Fewer
 queues need --force, because consumers no longer see the messages of the removed queues. With
@@ -243,24 +259,23 @@ access control the user needs Create and Get on the topic.`,
 		Example: `  warmlog topics change orders --broker 127.0.0.1:10911 --queues 32`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			changed := cmd.Flags().Changed
-			if !slices.ContainsFunc([]string{"queues", "access", "retention"}, changed) {
+			if !slices.ContainsFunc([]string{"queues", "access", "retention"}, f.changed) {
 				return misuse{errors.New("one of --queues, --access and --retention is required")}
 			}
-			if err := f.check(changed); err != nil {
+			if err := f.check(); err != nil {
 				return misuse{err}
 			}
-			return a.useMaster(cmd, &f.broker, func(c *client) error {
-				old, err := c.topic(args[0])
+			return a.useGroup(cmd, &f.target, func(c target) error {
+				old, err := c.describeTopic(args[0])
 				if err != nil {
 					return err
 				}
-				t, attributes := f.apply(old, changed)
-				if t.ReadQueues < old.ReadQueues && !force {
+				isFewer := f.changed("queues") && f.queues < old.ReadQueues
+				if isFewer && !force && !f.changed(nodeFlag) { // a node refuses that in any case
 					return fmt.Errorf("topic %s has %d queues, and consumers would miss the messages in those from "+
-						"%d on; to accept that, set --force", args[0], old.ReadQueues, t.ReadQueues)
+						"%d on; to accept that, set --force", args[0], old.ReadQueues, f.queues)
 				}
-				return a.setTopic(c, args[0], &t, attributes)
+				return a.setTopic(c, args[0], &old, &f)
 			})
 		},
 	}
@@ -269,32 +284,10 @@ access control the user needs Create and Get on the topic.`,
 	return cmd
 }
 
-// setTopic creates or replaces a topic, and prints it.
-func (a *app) setTopic(c *client, name string, t *tables.Topic, attributes string) error {
-	request := newRequest(remoting.UpdateAndCreateTopic, nil)
-	request.Fields.Set("topic", name)
-	request.Fields.Set("defaultTopic", templateTopic)
-	request.Fields.Set("readQueueNums", fmt.Sprint(t.ReadQueues))
-	request.Fields.Set("writeQueueNums", fmt.Sprint(t.WriteQueues))
-	request.Fields.Set("perm", fmt.Sprint(t.Perm))
-	request.Fields.Set("topicFilterType", t.FilterType)
-	request.Fields.Set("topicSysFlag", fmt.Sprint(t.SysFlag))
-	request.Fields.Set("order", strconv.FormatBool(t.Order))
-	request.Fields.Set("attributes", attributes)
-	if _, err := c.change(request, "warmlog topics shows the settings"); err != nil {
-		return err
-	}
-	stored, err := c.topic(name)
-	if err != nil {
-		return err
-	}
-	return a.printTopics(map[string]tables.Topic{name: stored})
-}
-
 func (a *app) deleteTopic() *cobra.Command {
-	var broker brokerFlags
+	var f targetFlags
 	cmd := &cobra.Command{
-		Use:   "delete TOPIC --broker HOST:PORT",
+		Use:   "delete TOPIC (--broker | --node) HOST:PORT",
 		Short: "Delete a topic with its messages",
 		Long: `delete deletes a topic at a master, with its messages, the messages that wait for it, and the
 offsets in it. Stop its producers first, because a message can create the topic again. To
@@ -307,8 +300,8 @@ a topic that does not exist.
 		Example: `  warmlog topics delete orders --broker 127.0.0.1:10911`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.useMaster(cmd, &broker, func(c *client) error {
-				_, err := c.topic(args[0])
+			return a.useGroup(cmd, &f, func(c target) error {
+				_, err := c.describeTopic(args[0])
 				if err := deleteFound(err, func() error { return c.deleteTopic(args[0]) }); err != nil {
 					return err
 				}
@@ -316,7 +309,7 @@ a topic that does not exist.
 			})
 		},
 	}
-	broker.require(cmd)
+	f.require(cmd)
 	return cmd
 }
 

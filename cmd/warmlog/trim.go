@@ -13,7 +13,7 @@ import (
 func (a *app) trim() *cobra.Command {
 	var f trimFlags
 	cmd := &cobra.Command{
-		Use:   "trim DIR | --broker HOST:PORT",
+		Use:   "trim DIR | --broker HOST:PORT | --node HOST:PORT",
 		Short: "Remove the first messages of a queue or a topic, or all of them",
 		Long: `trim removes messages of a stopped store or a running broker, also unread ones: those below
 an offset, those before a time, or all. The others keep their offsets, and new messages
@@ -44,6 +44,8 @@ From a slave the command follows to the master. If several groups of brokers hav
 run the command for each of them. With access control it needs a super user. The connection
 always uses TLS. The broker logs "messages trimmed", with the user, the address and the selection.
 
+With --node any embedded node has its master trim in the same way.
+
 A store has one writer: trim DIR fails while a broker uses the directory, or waits for it with
 --wait. It refuses the store of a slave, and of a master that has had slaves, because a
 write to one store alone can make their logs differ.
@@ -53,6 +55,7 @@ A trim that has failed can still take effect. The command is safe to repeat, but
 time such as '2h ago' then also select the messages that qualify by now.`,
 		Example: `  warmlog trim /data/store --topic orders --queue 3 --below 5000
   warmlog trim --broker 127.0.0.1:10911 --topic orders --all-queues --before '2h ago' --dry-run
+  warmlog trim --node 10.0.0.1:7000 --secret-file secret --topic orders --all-queues --all
   warmlog trim --broker 127.0.0.1:10911 --admin-file /etc/warmlog/admin --topic %DLQ%billing --queue 0 --all`,
 		Args: dirOrBroker,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -64,8 +67,8 @@ time such as '2h ago' then also select the messages that qualify by now.`,
 			var result *purge.Result
 			switch {
 			case len(args) == 0:
-				err = a.useMaster(cmd, &f.broker, func(c *client) (err error) {
-					result, err = trimAtBroker(c, request)
+				err = a.useGroup(cmd, &f.target, func(c target) (err error) {
+					result, err = c.trim(request)
 					return err
 				})
 			case request.DryRun:

@@ -8,8 +8,8 @@ import (
 	"github.com/warmlog/warmlog/internal/node/purge"
 )
 
-// trimAtBroker has a running broker carry out a request.
-func trimAtBroker(c *client, request purge.Request) (*purge.Result, error) {
+// trim has a running broker carry out a request.
+func (c *client) trim(request purge.Request) (*purge.Result, error) {
 	body, err := json.Marshal(request)
 	if err != nil {
 		return nil, err

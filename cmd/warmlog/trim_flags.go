@@ -20,7 +20,7 @@ type trimFlags struct {
 	before                 typed.Time
 	allQueues, all, dryRun bool
 	wait                   time.Duration
-	broker                 brokerFlags
+	target                 targetFlags
 }
 
 func (f *trimFlags) register(cmd *cobra.Command) {
@@ -33,7 +33,7 @@ func (f *trimFlags) register(cmd *cobra.Command) {
 	flags.BoolVar(&f.all, "all", false, "remove all messages of the selected queues")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "show what would be removed, and change nothing")
 	flags.Var(typed.Duration(&f.wait, 0), "wait", "how long to wait for another writer of the store")
-	f.broker.register(cmd)
+	f.target.register(cmd)
 }
 
 // request checks the flags, and returns their selection. Only --all-queues selects more than one queue.
@@ -64,11 +64,11 @@ func (f *trimFlags) request(changed func(name string) bool) (purge.Request, erro
 		return r, fmt.Errorf("%s needs --queue or --all-queues", limits[0])
 	case f.queue < 0 || f.below < 0 || f.wait < 0:
 		return r, errors.New("--queue, --below and --wait must not be negative")
-	case changed("wait") && changed(brokerFlag):
-		return r, errors.New("--wait is for a directory, not for --broker")
+	case changed("wait") && (changed(brokerFlag) || changed(nodeFlag)):
+		return r, errors.New("--wait is for a directory, not for --broker or --node")
 	}
 	err := checkTimeOfChange("before", f.before, "to remove all messages, use --all", "for an offset, use --below")
-	return r, cmp.Or(err, f.broker.check(changed))
+	return r, cmp.Or(err, f.target.check(changed))
 }
 
 // selectionFlags returns the flags that make a request, quoted for a shell.

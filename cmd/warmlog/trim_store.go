@@ -82,7 +82,7 @@ func (a *app) previewTrim(ctx context.Context, dir string, request purge.Request
 	err = a.read(ctx, dir, warmlog.Options{}, func(store *warmlog.Store) error {
 		if hasOlderArchive(store) {
 			return errors.New("a trim also removes archived messages, which only a broker can count: " +
-				"give --broker in place of the directory")
+				"give --broker or --node in place of the directory")
 		}
 		p, err := purge.Select(ctx, store, request)
 		if err != nil {
@@ -115,7 +115,7 @@ func (a *app) savedPositions(ctx context.Context, store *warmlog.Store) (all []p
 
 // trimRemedy returns what to do instead of a trim of a replicated store.
 func trimRemedy(dir string, request *purge.Request) string {
-	return adviseBroker(dir, request) + ", or call Trim in the master's program"
+	return adviseBroker(dir, request) + ", or with --node for a program that embeds warmlog"
 }
 
 // adviseBroker returns the advice to send a request to the broker of a store. It does not guess the address from the

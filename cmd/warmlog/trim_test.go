@@ -202,7 +202,7 @@ func TestTrimRefusesUnclearSelections(t *testing.T) {
 		"DIR --all-queues --before soon":              "is not a time",
 		"DIR --below 1 --admin-file x":                "require --broker",
 		"DIR --below 1 --broker 127.0.0.1:0":          "give either a directory or --broker",
-		"--below 1":                                   "or --broker\nusage: warmlog trim DIR | --broker HOST:PORT",
+		"--below 1":                                   "or --node\nusage: warmlog trim DIR | --broker HOST:PORT",
 		"--below 1 --broker=":                         "--broker must be one address",
 		"--below 1 --broker 127.0.0.1:0 --wait 1s":    "--wait is for a directory",
 		"--below 1 --broker 127.0.0.1:0 --dir DIR":    "give either a directory or --broker",

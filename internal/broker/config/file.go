@@ -87,7 +87,7 @@ func (s *Settings) ApplyFile(path string, t Table, flags *pflag.FlagSet) (File, 
 		return File{}, fmt.Errorf("%s: %w", path, err)
 	}
 	s.chooseHosts(in, flags)
-	in.hasLease = hasValue(flags.Lookup("lease"))
+	in.hasLease = hasValue(flags.Lookup("lease")) || hasValue(flags.Lookup("self"))
 	s.raiseToRocketMQ(in, &f)
 	f.Notices = s.noticesOf(in, f)
 	f.HasPassword = slices.ContainsFunc(passwordKeys, func(key string) bool { return p.Get(key) != "" })
@@ -149,7 +149,7 @@ func (s *Settings) applyProperties(all Properties, t Table, flags *pflag.FlagSet
 		return f, err
 	}
 	f.Given = append(f.Given, found...)
-	if !hasID && !flags.Changed("lease") {
+	if !hasID && !flags.Changed("lease") && !flags.Changed("self") {
 		if err := s.checkRole(all.Get(roleKey)); err != nil {
 			return f, err
 		}

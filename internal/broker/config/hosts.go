@@ -35,7 +35,7 @@ func (s *Settings) chooseHosts(in source, flags *pflag.FlagSet) {
 // the status page does not count.
 func (s *Settings) involvesOtherMachines(flags *pflag.FlagSet) bool {
 	addresses := append([]string{s.Advertise, s.HA, s.AdvertiseHA, s.MasterHA}, s.NameServers...)
-	for _, name := range []string{"name-service", "replica", "lease", "voter"} {
+	for _, name := range []string{"name-service", "replica", "lease", "voter", "self"} {
 		if flag := flags.Lookup(name); flag != nil {
 			addresses = append(addresses, addressesIn(flag.Value)...)
 		}

@@ -72,7 +72,7 @@ func omissions() []omission {
 		},
 		{
 			keys: []string{"enableControllerMode", "allAckInSyncStateSet"}, when: "true", is: isOn,
-			why: "no in-sync set would protect acknowledged messages", unless: []string{"lease"},
+			why: "no in-sync set would protect acknowledged messages", unless: []string{"lease", "self"},
 		},
 		{
 			keys: []string{"flushIntervalCommitLog"}, when: "below 500", is: isBelow(500),

@@ -125,8 +125,15 @@ func (w *Worker) Finish(ctx context.Context, l workqueue.Lease, results ...*mess
 
 // DeadLetters yields the dead letters of a group that were not retried. It ends after an error.
 func DeadLetters(ctx context.Context, c *calls.Client, group string) iter.Seq2[workqueue.DeadLetter, error] {
+	return DeadLettersFrom(ctx, c, group, 0)
+}
+
+// DeadLettersFrom is [DeadLetters] from an ID on.
+func DeadLettersFrom(
+	ctx context.Context, c *calls.Client, group string, id int64,
+) iter.Seq2[workqueue.DeadLetter, error] {
 	return func(yield func(workqueue.DeadLetter, error) bool) {
-		for r := (letterRequest{group: group}); ; {
+		for r := (letterRequest{group, id}); ; {
 			var page letters
 			if err := c.Do(ctx, calls.ListDeadLetters, &r, &page); err != nil {
 				yield(workqueue.DeadLetter{}, err)
