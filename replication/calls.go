@@ -121,7 +121,13 @@ func (n *Node) callSelf(ctx context.Context, use parts.StreamFunc) error {
 	served := make(chan error, 1)
 	go func() {
 		defer far.Close()
-		served <- n.during(true, func(ctx context.Context) error { return n.callees.Load().Master(ctx, far) })
+		served <- n.during(true, func(role context.Context) error {
+			// A master that is not ready does not read from the pipe, so it would not notice that the caller has left.
+			role, cancel := context.WithCancel(role)
+			defer cancel()
+			defer context.AfterFunc(ctx, cancel)()
+			return n.callees.Load().Master(role, far)
+		})
 	}()
 	_ = use(ctx, near) // the other end has the cause
 	_ = near.Close()
