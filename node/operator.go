@@ -50,7 +50,7 @@ func (o *operation) run(ctx context.Context) (err error) {
 		return o.listTopics(ctx)
 	case operate.Promote:
 		return n.Promote(ctx, o.Force)
-	case operate.DescribeTopic, operate.CreateTopic, operate.ChangeTopic, operate.DeleteTopic:
+	case operate.TopicDescribe, operate.TopicCreate, operate.TopicChange, operate.TopicDelete:
 		return o.awaitMaster(ctx, o.forwardTopic)
 	case operate.Trim:
 		return o.trim(ctx)
@@ -65,7 +65,7 @@ func (o *operation) run(ctx context.Context) (err error) {
 func (o *operation) log(err error) {
 	switch o.Op {
 	case operate.Promote, operate.RemoveNode, operate.Reset, operate.RetryDeadLetter,
-		operate.CreateTopic, operate.ChangeTopic, operate.DeleteTopic:
+		operate.TopicCreate, operate.TopicChange, operate.TopicDelete:
 	case operate.Trim:
 		if o.Trim == nil || o.Trim.DryRun {
 			return

@@ -26,15 +26,15 @@ func (o *operation) addTopic(t Topic) {
 func (o *operation) forwardTopic(ctx context.Context) error {
 	n := o.node
 	switch o.Op {
-	case operate.CreateTopic:
+	case operate.TopicCreate:
 		t := Topic{Name: o.Topic}
 		if err := cmp.Or(checkTopicName(t.Name), o.applyTo(&t)); err != nil {
 			return err
 		}
 		return n.forwardAndShow(ctx, calls.ChangeTopic, &topicChange{after: topicValue(t)})
-	case operate.ChangeTopic:
+	case operate.TopicChange:
 		return n.forwardChange(ctx, o.Topic, changing(o.Topic, o.applyTo))
-	case operate.DeleteTopic:
+	case operate.TopicDelete:
 		if err := checkQueue(o.Topic, 0); err != nil {
 			return err
 		}

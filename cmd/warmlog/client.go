@@ -42,7 +42,7 @@ func (f *brokerFlags) registerConnection(cmd *cobra.Command) {
 	flags.StringVar(&f.ca, "tls-ca", "", "PEM file with the certificates that sign the --listen-cert of --broker "+
 		"(default not verified), or the certificate of --node (default no TLS)")
 	flags.Var(typed.Duration(&f.timeout, 5*time.Second), "timeout",
-		"how long --broker may be unresponsive; how long --node may take to connect, and to get an answer of its master")
+		"how long --broker may be unresponsive; with --node it limits the connect, and each wait for the master")
 }
 
 // require is register for a command that works only at a broker.

@@ -201,8 +201,8 @@ func (f *leaseFlags) openForBroker(ctx context.Context, o *broker.Options) (open
 	return whenResolved(ctx, o.Logger, func() (openLease, error) { return f.openWithin(ctx, open, o.Store.LockWait) })
 }
 
-// openWithin opens the lease of a broker with --wait. The process that has the store also has the directory of the voter.
-// With --self it also has the port, which is opened first.
+// openWithin opens the lease of a broker with --wait. The process that has the store also has the directory of the
+// voter. With --self it also has the port, which is opened first.
 func (f *leaseFlags) openWithin(
 	ctx context.Context, open func() (openLease, error), wait time.Duration,
 ) (openLease, error) {

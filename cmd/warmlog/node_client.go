@@ -55,8 +55,8 @@ func (f *targetFlags) useNode(cmd *cobra.Command, run func(*nodeClient) error) (
 	return fmt.Errorf("connect to the node at %s: %w", f.node, f.explainConnection(err))
 }
 
-// readNodeSecrets returns the secrets that a file may stand for. A program can pass the content of that file to its node
-// with or without the final line break.
+// readNodeSecrets returns the secrets that a file may stand for. A program can pass the content of that file to its
+// node with or without the final line break.
 func readNodeSecrets(path string) ([][]byte, error) {
 	if path == "" {
 		return [][]byte{nil}, nil

@@ -108,6 +108,7 @@ func (e *embedded) refuses(line, want string) {
 	wantRefused(e.t, exitFailed, want, e.args(line)...)
 }
 
+// fill appends messages, and waits until their queue is listed and their store time has passed.
 func (e *embedded) fill(topic string, queue int32, count int) {
 	e.t.Helper()
 	for i := range count {
@@ -116,6 +117,8 @@ func (e *embedded) fill(topic string, queue int32, count int) {
 			return err
 		})
 	}
+	storetest.Must(e.t, e.Store().Dispatch(e.t.Context()))
+	waitfor.AtLeast(e.t, "the clock", time.Now().UnixMilli()+1, func() int64 { return time.Now().UnixMilli() })
 }
 
 // work runs the jobs of the topic mails until the test ends.

@@ -10,7 +10,7 @@ import (
 	"github.com/warmlog/warmlog/progress"
 )
 
-// target is a running broker or embedded node, for the commands that work at both. *client and *nodeClient implement it.
+// target is a running broker or embedded node, for the commands that work at both: a *client or a *nodeClient.
 type target interface {
 	// kind returns "broker" or "node", for texts.
 	kind() string

@@ -23,7 +23,7 @@ func (c *nodeClient) describeTopics(bool) (map[string]topicInfo, error) {
 }
 
 func (c *nodeClient) describeTopic(name string) (topicInfo, error) {
-	answer, err := c.ask(operate.Request{Op: operate.DescribeTopic, Topic: name})
+	answer, err := c.ask(operate.Request{Op: operate.TopicDescribe, Topic: name})
 	if err != nil {
 		return topicInfo{}, err
 	}
@@ -35,9 +35,9 @@ func (c *nodeClient) describeTopic(name string) (topicInfo, error) {
 
 // setTopic leaves out the default of --queues, because a node refuses messages beyond a number that was set.
 func (c *nodeClient) setTopic(name string, old *topicInfo, f *topicFlags) error {
-	request := operate.Request{Op: operate.ChangeTopic, Topic: name}
+	request := operate.Request{Op: operate.TopicChange, Topic: name}
 	if old == nil {
-		request.Op = operate.CreateTopic
+		request.Op = operate.TopicCreate
 	}
 	if f.changed("queues") {
 		request.Queues = &f.queues
@@ -50,7 +50,7 @@ func (c *nodeClient) setTopic(name string, old *topicInfo, f *topicFlags) error 
 }
 
 func (c *nodeClient) deleteTopic(name string) error {
-	request := operate.Request{Op: operate.DeleteTopic, Topic: name}
+	request := operate.Request{Op: operate.TopicDelete, Topic: name}
 	_, err := c.change(request, "warmlog topics lists those that are left")
 	return err
 }

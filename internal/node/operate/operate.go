@@ -30,10 +30,10 @@ const (
 
 // For these requests the node makes calls that take effect exactly once, or that only read.
 const (
-	DescribeTopic   Op = "describe-topic"    // with Topic
-	CreateTopic     Op = "create-topic"      // with Topic, and optionally Queues and MaxAge
-	ChangeTopic     Op = "change-topic"      // likewise
-	DeleteTopic     Op = "delete-topic"      // with Topic
+	TopicDescribe   Op = "describe-topic"    // with Topic
+	TopicCreate     Op = "create-topic"      // with Topic, and optionally Queues and MaxAge
+	TopicChange     Op = "change-topic"      // likewise
+	TopicDelete     Op = "delete-topic"      // with Topic
 	Trim            Op = "trim"              // with Trim
 	ListDeadLetters Op = "list-dead-letters" // with Group, and the lowest ID
 	RetryDeadLetter Op = "retry-dead-letter" // with Group and ID

@@ -197,7 +197,7 @@ func Retain(ctx context.Context, store *warmlog.Store) (r Retention) {
 	if _, err := store.Retain(ctx); err != nil {
 		r.Failure = err.Error()
 	}
-	r.Start, _ = store.Bounds() // Retain does not return the segments that the background has deleted meanwhile
+	r.Start, _ = store.Bounds() // Retain omits the segments that the background has deleted
 	r.KeptBy = store.Stats().KeptBy
 	return r
 }
