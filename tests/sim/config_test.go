@@ -56,6 +56,7 @@ type config struct {
 	nodes     int
 	ttl       time.Duration // of the lease; 0: static mode
 	hasVoters bool          // the nodes run the lease themselves
+	forwards  bool          // the nodes have Options.Forward
 	deadAfter time.Duration
 	acks      int
 	// hasDefaultAcks is set if the options name no number, and acks is the default.

@@ -91,15 +91,20 @@ func (t *topic) workers(name string, outcomes *topic) *workQueue {
 	return w
 }
 
-// hasNoLag returns an error while a node reports unacknowledged jobs. A slave reads them from its log.
-func (w *workQueue) hasNoLag(p *process) error {
-	lags, err := p.Lags(w.r.ctx)
+// hasNoJobs returns an error while a node reports unacknowledged jobs. A slave reads them from its log.
+func (g *reader) hasNoJobs(p *process) error {
+	lags, err := p.Lags(g.r.ctx)
 	for _, lag := range lags {
-		if lag.WorkQueue && lag.Topic == w.name && lag.Group == w.group && lag.Messages() > 0 {
+		if lag.WorkQueue && lag.Topic == g.name && lag.Group == g.group && lag.Messages() > 0 {
 			return fmt.Errorf("%+v", lag)
 		}
 	}
-	if err != nil || !p.Replication().IsMaster() {
+	return err
+}
+
+// hasNoLag is hasNoJobs, and also asks the group of a master.
+func (w *workQueue) hasNoLag(p *process) error {
+	if err := w.hasNoJobs(p); err != nil || !p.Replication().IsMaster() {
 		return err
 	}
 	return w.isIdle(w.handles[p])

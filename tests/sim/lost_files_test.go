@@ -55,7 +55,7 @@ func (r *run) checkSilence(p *process) {
 		r.abort("notices-loss", "%s has lost its files, and reports: %s", p.name, before.State)
 	}
 	err := p.call(r.ctx, func(ctx context.Context, p *process) error {
-		_, err := p.Append(ctx, &message.Message{Topic: r.topics[0].name})
+		_, err := p.local().Append(ctx, &message.Message{Topic: r.topics[0].name})
 		return err
 	})
 	time.Sleep(3 * time.Second)

@@ -102,7 +102,7 @@ func (t *topic) putAt(m *machine, count int) {
 		all[i].Body = all[i].Body[:20] // the batch must fit into a segment
 	}
 	_ = m.command(fmt.Sprint("a batch of ", count), func(ctx context.Context, p *process) error {
-		placed, err := p.Put(ctx, warmlog.PutOptions{}, all...)
+		placed, err := p.local().Put(ctx, warmlog.PutOptions{}, all...)
 		if err == nil {
 			for i, result := range placed {
 				t.acknowledgeAt(p, ids[i], result)
@@ -164,7 +164,7 @@ func drillLostResults(r *run, master, slave *machine) {
 	moved := p.pullDrill(node.PullRequest{Group: known, Mark: passed.Mark})
 	p.pullDrill(node.PullRequest{Group: known, Mark: moved.Mark})
 	for _, c := range []warmlog.Commit{second.Commit, passed.Commit} {
-		if _, err := p.Put(r.ctx, warmlog.PutOptions{Commit: &c}); c.From < c.To && err == nil {
+		if _, err := p.local().Put(r.ctx, warmlog.PutOptions{Commit: &c}); c.From < c.To && err == nil {
 			r.abort("commits-read", "%s has taken the commit of %s from %d to %d", p.name, c.Group, c.From, c.To)
 		}
 	}
@@ -182,7 +182,7 @@ func drillStaleOffset(r *run, master, slave *machine) {
 		if p.machine != master {
 			return warmlog.ErrRole
 		}
-		return errors.Join(p.Commit(drillTopic, group, 0, 8), p.Trim(ctx, drillTopic, 0, 8))
+		return errors.Join(p.Commit(drillTopic, group, 0, 8), p.local().Trim(ctx, drillTopic, 0, 8))
 	}))
 	req := node.PullRequest{Group: group, MaxMessages: 2}
 	for _, at := range []*process{slave.serving, p} {

@@ -66,7 +66,7 @@ func (l *pipeline) put(ctx context.Context) bool {
 		end, _ := l.p.Store().QueueEnd(ctx, l.name, l.queue) // a new queue ends at 0
 		call.expectedEnd, o.ExpectedEnd = end, &end
 	}
-	call.isAccepted = l.p.PutAsync(ctx, o, func(placed []warmlog.Appended, err error) {
+	call.isAccepted = l.p.local().PutAsync(ctx, o, func(placed []warmlog.Appended, err error) {
 		l.answer(index, placed, err)
 	}, batch...)
 	clear(first.Body) // the caller may reuse it

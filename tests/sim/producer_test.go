@@ -152,7 +152,7 @@ func appendOne(ctx context.Context, p *process, m *message.Message) (warmlog.App
 	if chance(10) {
 		ended, cancel := context.WithCancel(ctx)
 		cancel()
-		at, err := p.Append(ended, m)
+		at, err := p.local().Append(ended, m)
 		if !errors.Is(err, context.Canceled) {
 			return at, err
 		}
@@ -160,11 +160,11 @@ func appendOne(ctx context.Context, p *process, m *message.Message) (warmlog.App
 			p.r.fail(violation{"ended-context", m.Topic, fmt.Sprintf("%s writes %+v, and returns %v", p.name, at, err)})
 		}
 	}
-	return p.Append(ctx, m)
+	return p.local().Append(ctx, m)
 }
 
 func appendFlushed(ctx context.Context, p *process, m *message.Message) (warmlog.Appended, error) {
-	all, err := p.Put(ctx, warmlog.PutOptions{Durability: warmlog.Flushed}, m)
+	all, err := p.local().Put(ctx, warmlog.PutOptions{Durability: warmlog.Flushed}, m)
 	if len(all) == 0 {
 		return warmlog.Appended{}, err
 	}

@@ -98,6 +98,9 @@ func newRun(seed uint64) *run {
 		born: map[string]time.Time{}, mayRepeat: map[string]bool{}, wasRetried: map[string]bool{},
 		limits: limits{own: map[*machine]warmlog.Retention{}}, aim: cmp.Or(*onlyDrill, aims[seed]),
 	}
+	if usesForwarding(seed) {
+		r.config = r.withForwarding()
+	}
 	if seed%archiveEvery == 0 && !isOmitted("archive") {
 		r.config = r.withArchive(plan)
 	}

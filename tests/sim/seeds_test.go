@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -177,7 +178,7 @@ func chooseSeeds(t *testing.T) []uint64 {
 	t.Helper()
 	if *firstSeed == 0 && *seedCount == 0 {
 		long.Test(t)
-		return append(seedRange(1, fixedSeeds), aimedSeeds("")...)
+		return slices.Concat(seedRange(1, fixedSeeds), aimedSeeds(""), forwardingSeeds)
 	}
 	return seedRange(max(*firstSeed, 1), max(*seedCount, 1))
 }

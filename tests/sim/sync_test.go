@@ -29,7 +29,7 @@ func (p *process) onceSafe(epoch int64, keep func()) {
 func (p *process) sync(ctx context.Context) error {
 	r, due, reigns := p.r, p.promises, p.r.reigns
 	p.promises = nil
-	if err := p.Sync(ctx); err != nil || p.isDead {
+	if err := p.local().Sync(ctx); err != nil || p.isDead {
 		p.promises = append(due, p.promises...)
 		return err
 	}

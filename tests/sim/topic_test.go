@@ -219,7 +219,7 @@ func (t *topic) noteAppend(id string, result warmlog.Appended, from origin) {
 // trim removes the messages of a queue below an offset.
 func (t *topic) trim(ctx context.Context, p *process, below place) error {
 	t.trimAsked[below.queue] = max(t.trimAsked[below.queue], below.offset)
-	err := p.Trim(ctx, t.name, below.queue, below.offset)
+	err := p.local().Trim(ctx, t.name, below.queue, below.offset)
 	t.lastTrim = time.Now()
 	if err == nil && !p.isDead {
 		t.r.log("%s: %s is trimmed below %v", p.name, t.name, below)

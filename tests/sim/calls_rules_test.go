@@ -1,0 +1,92 @@
+//go:build linux
+
+package sim_test
+
+import "slices"
+
+// These rules judge the forwarded calls of a round. The rule "once" of all topics covers a call that is stored twice.
+
+func (c *callers) checkCalls() {
+	stored := map[string]place{}
+	for _, m := range c.places() {
+		stored[m.id] = m.place
+	}
+	for _, call := range c.calls {
+		switch {
+		case call.hasSucceeded():
+			c.checkStored(call)
+		case call.isRefused():
+			c.checkRefused(call, stored)
+		}
+	}
+	for _, series := range c.series {
+		c.checkOrder(series, stored)
+	}
+	for _, view := range c.syncs {
+		c.checkView(view)
+	}
+	c.calls, c.series, c.syncs = nil, nil, nil
+}
+
+// isLost reports whether the group has lost the records of a call that has succeeded, and was allowed to.
+func (f *forwardedCall) isLost() bool {
+	return slices.ContainsFunc(f.origins, func(o origin) bool { return !f.p.r.keeps(f.to, o) })
+}
+
+// checkStored checks that the messages of a call are at the places that it has returned. The rule "keeps-messages"
+// covers those that were removed before a client has seen them.
+func (c *callers) checkStored(call *forwardedCall) {
+	for i, result := range call.placed {
+		at := place{result.QueueID, result.QueueOffset}
+		id, isKnown := c.safe(at)
+		isRemoved := !isKnown && at.offset < c.bounds[at.queue].first
+		if c.r.judges("call-stored", call.isLost() || isRemoved) && (!isKnown || id != call.ids[i]) {
+			c.fail("call-stored", "%s has returned %v for %s, but %q is there", call.p.name, at, call.ids[i], id)
+		}
+	}
+}
+
+// checkRefused checks that a call with a certain failure has had no effect.
+func (c *callers) checkRefused(call *forwardedCall, stored map[string]place) {
+	// A master can refuse a call that a rival has written, and that rival can prevail.
+	if !c.r.judges("call-refused", c.r.wasWeak(call.period)) {
+		return
+	}
+	for _, id := range call.ids {
+		if at, isStored := stored[id]; isStored {
+			c.fail("call-refused", "%s is at %v, but its call at %s has failed: %v", id, at, call.p.name, call.err)
+		}
+	}
+}
+
+// checkOrder checks that the calls of a pipeline are in the log in their order, whatever their answers were.
+func (c *callers) checkOrder(series []*forwardedCall, stored map[string]place) {
+	last := placed{place: place{offset: -1}}
+	for _, call := range series {
+		at, isStored := stored[call.ids[0]]
+		if !isStored {
+			continue
+		}
+		if c.r.judges("call-order", false) && at.offset < last.offset {
+			c.fail("call-order", "%s at %v has passed the earlier %s at %v", call.ids[0], at, last.id, last.place)
+		}
+		last = placed{at, call.ids[0]}
+	}
+}
+
+// checkView checks that a node has shown all acknowledged messages after Sync.
+func (c *callers) checkView(view syncedView) {
+	// A static master that waits for no slave, by its options or after SetAcks, cannot know that it was replaced.
+	mayBeReplaced := !c.r.hasLease() && c.r.wasWeak(view.period)
+	if !c.r.judges("sync-shows", mayBeReplaced) {
+		return
+	}
+	for _, call := range view.acknowledged {
+		for i, result := range call.placed {
+			if end := view.ends[result.QueueID]; end <= result.QueueOffset && !call.isLost() {
+				c.fail("sync-shows", "%s is at %d, but its queue ends at %d after the Sync of %s at %s",
+					call.ids[i], result.QueueOffset, end, view.p.name, view.from.Format("04:05.000"))
+			}
+		}
+	}
+}
