@@ -392,3 +392,31 @@ func TestJobsRunWhateverTheClockOfTheMaster(t *testing.T) {
 		r.stay(t, "job0/1")
 	})
 }
+
+func TestJobsTakenAheadGoToAnotherNodeIfTheHandlersAreBusy(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		all := openThree(t)
+		const jobs, quick = 600, 400
+		for range jobs {
+			all[0].PutAsync(t.Context(), warmlog.PutOptions{}, nil, text("job"))
+		}
+		must(t, all[0].Sync(t.Context()))
+		var first, second runs
+		began, blocked := time.Now(), make(chan struct{})
+		all[1].work(node.WorkOptions{Workers: 1}, first.of(func(ctx context.Context, job *node.Job) error {
+			if job.QueueOffset() == quick {
+				close(blocked)
+				<-ctx.Done()
+			}
+			return nil
+		}))
+		if waitfor.Receive(t, "the slow job", blocked); time.Since(began) > quick*bubble.Latency {
+			t.Errorf("%d quick jobs have taken %v", quick, time.Since(began))
+		}
+		all[2].work(node.WorkOptions{}, second.of(nil))
+		time.Sleep(time.Second)
+		if got := second.String(); got != strings.Repeat(" job/1", jobs-quick-1)[1:] {
+			t.Errorf("the second node has run %d jobs: %.300s", len(strings.Fields(got)), got)
+		}
+	})
+}

@@ -82,6 +82,9 @@ var ErrGiveUp = jobs.ErrGiveUp
 // The context of a handler ends with ctx, and shortly before its receipt expires because no master has extended it. An
 // error of the handler then uses up no attempt, and the job is due again at once.
 //
+// While its handlers are quick, the loop takes the jobs of the next 10 ms ahead. If the process dies, they lose an attempt
+// like the running ones.
+//
 // Work returns when all handlers have, with the error of ctx, an [ErrInvalid], or warmlog.ErrClosed. Let it return before
 // you close the node, or its jobs wait for WorkOptions.AckWait.
 //

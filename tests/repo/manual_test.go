@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/testproc"
 )
 
@@ -29,8 +30,10 @@ func TestReadmeLinksEachPageOfTheManual(t *testing.T) {
 func testProgram(t *testing.T, source string, outputs ...string) {
 	dir := t.TempDir()
 	program := filepath.Join(dir, "first")
-	buildProgram(t, source, program)
+	address := testport.Address(t)
+	buildProgram(t, strings.ReplaceAll(source, "127.0.0.1:9001", address), program)
 	for _, want := range outputs {
+		testport.AwaitClosed(t, address)
 		run := exec.CommandContext(t.Context(), program)
 		run.Dir = dir
 		if out, err := run.CombinedOutput(); err != nil || string(out) != want {

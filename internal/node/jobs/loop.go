@@ -1,15 +1,13 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
-	"runtime/debug"
 	"sync"
+	"sync/atomic"
 	"time"
-
-	"golang.org/x/sync/semaphore"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/base/wake"
@@ -17,35 +15,35 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-// ErrGiveUp is node.ErrGiveUp.
-var ErrGiveUp = errors.New("the job is given up")
-
-// errExpiring ends the context of a handler whose receipt could not be extended in time.
-var errExpiring = errors.New("the receipt of the job is about to expire, because no master has extended it")
-
 // Handler runs one attempt of a job, and returns its results.
 type Handler func(ctx context.Context, job message.View, attempt int) ([]*message.Message, error)
 
 // Loop runs the handlers of node.Node.Work.
 //
-// It takes only as many jobs as it has idle handlers, so no job waits at one node while another one is idle. Each job
-// has a goroutine, which runs the handler and reports the outcome. The handler counts as idle during that report, so
-// the next take shares its sync.
+// It takes one job for each idle handler, so that no job waits at one node while another node is idle. Short jobs would
+// then spend most of their time waiting for the master, so the loop also takes as many ahead as it has just finished
+// within aheadTime. It gives those back if its handlers turn out to be busy.
+//
+// A handler does not wait for the report of its job (report.go), so many reports and takes share one sync.
 type Loop struct {
 	Worker
 	Handlers int
 	Handle   Handler
 	Logger   *slog.Logger
 
-	ctx        context.Context // of the handlers
-	idle       chan struct{}   // has an element for each idle handler
-	unreported *semaphore.Weighted
-	running    sync.WaitGroup
+	ctx      context.Context // of the handlers
+	waiting  chan *job       // taken, and not started
+	held     atomic.Int64    // jobs that wait or run
+	finished atomic.Int64    // handlers that have returned since the loop has last counted them
+	freed    chan struct{}   // signalled when held has fallen
+	handlers sync.WaitGroup
+	reports
 }
 
 const (
-	// maxUnreported limits the jobs whose outcomes wait for a master. Further ones keep their handlers.
-	maxUnreported = 1024
+	// aheadTime and maxAhead limit the jobs that wait for a handler.
+	aheadTime = 10 * time.Millisecond
+	maxAhead  = 512
 	// retryPause is the time after which a call that the master has refused is repeated.
 	retryPause = 250 * time.Millisecond
 )
@@ -54,106 +52,103 @@ const (
 func (l *Loop) Run(ctx context.Context) error {
 	var stop context.CancelCauseFunc
 	l.ctx, stop = context.WithCancelCause(ctx)
-	l.idle, l.unreported = make(chan struct{}, l.Handlers), semaphore.NewWeighted(maxUnreported)
-	for range l.Handlers {
-		l.idle <- struct{}{}
-	}
+	defer stop(nil)
 	defer l.Client.AfterClose(func() { stop(warmlog.ErrClosed) })()
+	l.waiting, l.freed = make(chan *job, l.Handlers+maxAhead), make(chan struct{}, 1)
+	l.startReports()
+	for range l.Handlers {
+		l.handlers.Go(l.runJobs)
+	}
+	stop(l.takeJobs())
+	l.returnWaiting()
+	close(l.waiting)
+	l.handlers.Wait()
+	l.endReports()
+	return cmp.Or(ctx.Err(), context.Cause(l.ctx))
+}
+
+// takeJobs takes jobs until the loop stops, or until an error shows that it cannot go on.
+func (l *Loop) takeJobs() error {
 	later, cancel := graceful(l.ctx)
 	defer cancel()
-	for l.ctx.Err() == nil {
-		if err := l.takeJobs(later); errors.Is(err, warmlog.ErrClosed) || errors.Is(err, warmlog.ErrInvalid) {
-			stop(err)
-		} else if err != nil && l.ctx.Err() == nil {
+	busy := time.NewTimer(pollTime)
+	defer busy.Stop()
+	for rate := (pace{since: time.Now()}); l.ctx.Err() == nil; {
+		room := l.Handlers + rate.update(&l.finished) - int(l.held.Load())
+		if room <= 0 {
+			busy.Reset(pollTime)
+			select {
+			case <-l.freed:
+			case <-busy.C:
+				l.returnWaiting()
+			case <-l.ctx.Done():
+			}
+			continue
+		}
+		switch err := l.takeOnce(later, room); {
+		case errors.Is(err, warmlog.ErrClosed), errors.Is(err, warmlog.ErrInvalid):
+			return err
+		case err != nil && l.ctx.Err() == nil:
 			l.Logger.Warn("workers get no jobs, retrying", "group", l.Group.Name, "error", err)
 			wake.Pause(l.ctx, 4*retryPause)
 		}
 	}
-	l.running.Wait()
-	stop(nil)
-	if err := ctx.Err(); err != nil {
+	return nil
+}
+
+func (l *Loop) takeOnce(ctx context.Context, room int) error {
+	asked := time.Now()
+	answer, err := l.take(ctx, workqueue.Demand{Max: room, Wait: pollTime})
+	if err != nil {
 		return err
 	}
-	return context.Cause(l.ctx)
-}
-
-// takeJobs starts a job for each idle handler, as far as the master has some.
-func (l *Loop) takeJobs(ctx context.Context) error {
-	select {
-	case <-l.idle:
-	case <-l.ctx.Done():
-		return nil
-	}
-	idle := 1 + len(l.idle) // only this goroutine receives
-	for range idle - 1 {
-		<-l.idle
-	}
-	asked := time.Now()
-	answer, err := l.take(ctx, workqueue.Demand{Max: idle, Wait: pollTime})
-	for range idle - len(answer.leases) {
-		l.idle <- struct{}{}
-	}
+	l.held.Add(int64(len(answer.leases)))
 	for i, lease := range answer.leases {
-		j := &job{Loop: l, lease: lease, view: message.ViewOf(answer.records[i])}
-		l.running.Go(func() { j.run(asked.Add(answer.waited)) })
+		l.waiting <- &job{lease: lease, view: message.ViewOf(answer.records[i]), began: asked.Add(answer.waited)}
 	}
-	return err
+	return nil
 }
 
-// job is one attempt.
-type job struct {
-	*Loop
-	lease workqueue.Lease
-	view  message.View
+// pace is the number of jobs that a loop finishes in aheadTime.
+type pace struct {
+	since time.Time
+	jobs  int
 }
 
-// run runs the handler, and reports the outcome. The receipt has not begun before a time.
-func (j *job) run(began time.Time) {
-	r := j.hold(began)
-	defer r.release()
-	var results []*message.Message
-	isStarted := j.ctx.Err() == nil && time.Since(began) < j.Group.AckWait/2 // else the answer has taken too long
-	failure := errors.New("the handler has called runtime.Goexit")
+// update returns that number, up to maxAhead. It takes the jobs from a counter once in aheadTime.
+func (p *pace) update(finished *atomic.Int64) int {
+	if took := time.Since(p.since); took >= aheadTime {
+		p.since, p.jobs = time.Now(), int(min(finished.Swap(0)*int64(aheadTime)/int64(took), maxAhead))
+	}
+	return p.jobs
+}
+
+// returnWaiting gives back the jobs that no handler has started.
+func (l *Loop) returnWaiting() {
+	var leases []workqueue.Lease
+	for isEmpty := false; !isEmpty; {
+		select {
+		case j := <-l.waiting:
+			leases = append(leases, j.lease)
+		default:
+			isEmpty = true
+		}
+	}
+	if l.held.Add(-int64(len(leases))); len(leases) > 0 {
+		l.inBackground(func(ctx context.Context) { l.warn(leases[0], l.settle(ctx, toReturn, "", leases...)) })
+	}
+}
+
+// runJobs is the goroutine of a handler.
+func (l *Loop) runJobs() {
+	hasExited := true
 	defer func() {
-		if p := recover(); p != nil {
-			failure = fmt.Errorf("panic: %v", p)
-			j.Logger.Error("the handler of a job has panicked", "group", j.Group.Name, "topic", j.lease.Topic,
-				"queue", j.lease.QueueID, "offset", j.lease.Offset, "error", failure, "stack", string(debug.Stack()))
+		if hasExited { // the handler has called runtime.Goexit
+			l.handlers.Go(l.runJobs)
 		}
-		isInterrupted := !isStarted || failure != nil && r.handler.Err() != nil && !errors.Is(failure, ErrGiveUp)
-		_ = j.unreported.Acquire(context.Background(), 1) // the context does not end
-		defer j.unreported.Release(1)
-		j.idle <- struct{}{}
-		j.report(r.valid, results, failure, isInterrupted)
 	}()
-	if isStarted {
-		results, failure = j.Handle(r.handler, j.view, j.lease.Attempt)
+	for j := range l.waiting {
+		l.run(j)
 	}
-}
-
-// report tells the master the outcome of the job. If that fails, the job returns when its receipt expires.
-func (j *job) report(valid context.Context, results []*message.Message, failure error, isInterrupted bool) {
-	ctx, cancel := graceful(j.ctx)
-	defer cancel()
-	var err error
-	for isPending := failure == nil; isPending; {
-		err = j.Finish(ctx, j.lease, results...)
-		if errors.Is(err, warmlog.ErrInvalid) {
-			failure = fmt.Errorf("its results cannot be stored: %w", err)
-		}
-		lacksRoom := errors.Is(err, warmlog.ErrNoSpace) || errors.Is(err, warmlog.ErrBusy)
-		isPending = lacksRoom && valid.Err() == nil && wake.Pause(ctx, retryPause)
-	}
-	switch {
-	case isInterrupted:
-		err = j.settle(ctx, toReturn, "", j.lease)
-	case errors.Is(failure, ErrGiveUp):
-		err = j.settle(ctx, toGiveUp, failure.Error(), j.lease)
-	case failure != nil:
-		err = j.settle(ctx, toFail, failure.Error(), j.lease)
-	}
-	if err != nil && !errors.Is(err, errStale) {
-		j.Logger.Warn("the outcome of a job may not be stored, so the job may run again", "group", j.Group.Name,
-			"topic", j.lease.Topic, "queue", j.lease.QueueID, "offset", j.lease.Offset, "error", err)
-	}
+	hasExited = false
 }

@@ -8,6 +8,9 @@ import (
 	"github.com/warmlog/warmlog/internal/base/wake"
 )
 
+// errExpiring ends the context of a handler whose receipt could not be extended in time.
+var errExpiring = errors.New("the receipt of the job is about to expire, because no master has extended it")
+
 // receipt keeps the receipt of a running job from expiring.
 //
 // The worker counts the invisible time on its own clock, from before its request, so its count ends before that of the
@@ -19,19 +22,19 @@ type receipt struct {
 	release        func()
 }
 
-// hold extends the receipt of a job until release. It has not begun before a time.
-func (j *job) hold(began time.Time) *receipt {
-	valid, lose := context.WithCancelCause(context.WithoutCancel(j.ctx))
-	handler, cancel := context.WithCancelCause(j.ctx)
+// hold extends the receipt of a job until release.
+func (l *Loop) hold(j *job) *receipt {
+	valid, lose := context.WithCancelCause(context.WithoutCancel(l.ctx))
+	handler, cancel := context.WithCancelCause(l.ctx)
 	end := func(cause error) {
 		cancel(cause)
 		lose(cause)
 	}
 	ended := make(chan struct{})
 	// Most jobs end before this, and so need no further goroutine.
-	timer := time.AfterFunc(time.Until(began.Add(j.Group.AckWait/3)), func() {
+	timer := time.AfterFunc(time.Until(j.began.Add(l.Group.AckWait/3)), func() {
 		defer close(ended)
-		end(j.keepRenewing(valid, began))
+		end(l.keepRenewing(valid, j))
 	})
 	return &receipt{valid, handler, func() {
 		end(nil)
@@ -42,12 +45,12 @@ func (j *job) hold(began time.Time) *receipt {
 }
 
 // keepRenewing extends the receipt until ctx ends. It returns the reason if the receipt is lost before.
-func (j *job) keepRenewing(ctx context.Context, began time.Time) error {
-	ackWait := j.Group.AckWait
+func (l *Loop) keepRenewing(ctx context.Context, j *job) error {
+	ackWait, began := l.Group.AckWait, j.began
 	for {
 		asked := time.Now()
 		inTime, cancel := context.WithDeadline(ctx, began.Add(ackWait-ackWait/10))
-		err := j.settle(inTime, toRenew, "", j.lease)
+		err := l.settle(inTime, toRenew, "", j.lease)
 		isLate := err != nil && !errors.Is(err, errStale) && !wake.Pause(inTime, min(retryPause, ackWait/10))
 		cancel()
 		switch {
