@@ -4,6 +4,7 @@ import (
 	"encoding"
 	"encoding/binary"
 	"errors"
+	"sync"
 	"time"
 )
 
@@ -21,23 +22,30 @@ type Codec struct {
 
 var errMalformed = errors.New("a call or its answer is malformed")
 
+// codecs saves each call several allocations.
+var codecs = sync.Pool{New: func() any { return new(Codec) }}
+
+// run codes a value, which may be nil, and returns the buffer afterwards.
+func run(start Codec, v Value) ([]byte, error) {
+	if v == nil {
+		return start.buf, nil
+	}
+	c := codecs.Get().(*Codec)
+	defer codecs.Put(c)
+	*c = start
+	v.Code(c)
+	start, *c = *c, Codec{}
+	return start.buf, start.err
+}
+
 // encode appends a value, which may be nil.
 func encode(b []byte, v Value) []byte {
-	c := Codec{buf: b}
-	if v != nil {
-		v.Code(&c)
-	}
-	return c.buf
+	b, _ = run(Codec{buf: b}, v) // only a read can fail
+	return b
 }
 
 // decode fills a value, which may be nil, and returns the bytes after it. Its byte slices are parts of b.
-func decode(b []byte, v Value) (rest []byte, _ error) {
-	c := Codec{buf: b, isReading: true}
-	if v != nil {
-		v.Code(&c)
-	}
-	return c.buf, c.err
-}
+func decode(b []byte, v Value) (rest []byte, _ error) { return run(Codec{buf: b, isReading: true}, v) }
 
 type integer interface {
 	~int | ~int32 | ~int64 | ~uint8 | ~uint64

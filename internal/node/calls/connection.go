@@ -43,7 +43,8 @@ type connection struct {
 
 	queued  chan struct{} // signalled when answers has grown
 	mu      sync.Mutex
-	answers []byte // frames; guarded by mu
+	answers []byte     // frames; guarded by mu
+	head    answerHead // a buffer; guarded by mu
 }
 
 // run serves the calls until one of them fails for a passing reason, and returns that.
@@ -59,11 +60,10 @@ func (c *connection) run(in frames, stream io.ReadWriteCloser) error {
 	if err == nil {
 		c.queue(0, nil, nil)
 	}
-	for err == nil {
-		var head callHead
+	for head := new(callHead); err == nil; {
 		var request []byte
-		if request, err = in.next(&head); err == nil {
-			err = c.begin(head, request)
+		if request, err = in.next(head); err == nil {
+			err = c.begin(*head, request)
 		}
 	}
 	c.end(err)
@@ -192,7 +192,8 @@ func (c *connection) queue(number uint64, answer Value, err error) {
 		answer = remoteErrorOf(err)
 	}
 	c.mu.Lock()
-	c.answers = appendFrame(c.answers, &answerHead{number, c.server.visible(), err != nil}, answer, nil)
+	c.head = answerHead{number, c.server.visible(), err != nil}
+	c.answers = appendFrame(c.answers, &c.head, answer, nil)
 	c.mu.Unlock()
 	select {
 	case c.queued <- struct{}{}:

@@ -229,13 +229,13 @@ func (l *lane) noteFailure(err error) bool {
 
 // converse sends the open calls over a connection, and receives their answers.
 func (l *lane) converse(ctx context.Context, stream io.ReadWriteCloser) error {
-	in := newFrames(stream, math.MaxUint32)
+	in, head := newFrames(stream, math.MaxUint32), new(answerHead)
 	if _, err := stream.Write(appendFrame(nil, l.resume(), nil, nil)); err != nil {
 		return err
 	}
 	// No call leaves before the first answer. A connection that the network has delayed could otherwise bring calls to
 	// the master after a later one has searched the log for them.
-	if err := l.receive(in); err != nil {
+	if err := l.receive(in, head); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -245,7 +245,7 @@ func (l *lane) converse(ctx context.Context, stream io.ReadWriteCloser) error {
 	defer cancel()
 	sender.Go(func() { l.send(ctx, stream) })
 	for {
-		if err := l.receive(in); err != nil {
+		if err := l.receive(in, head); err != nil {
 			return err
 		}
 	}
@@ -292,6 +292,7 @@ func (l *lane) send(ctx context.Context, stream io.WriteCloser) {
 func (l *lane) appendUnsent(b []byte) []byte {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	head := new(callHead)
 	for len(l.unsent) > 0 && len(b) < bufferSize {
 		one := l.unsent[0]
 		if l.unsent[0], l.unsent = nil, l.unsent[1:]; one.isDone.Load() {
@@ -302,15 +303,15 @@ func (l *lane) appendUnsent(b []byte) []byte {
 		} else {
 			one.since, one.wasSent = l.visible, true
 		}
-		b = appendFrame(b, &callHead{one.number, one.kind}, nil, one.request)
+		*head = callHead{one.number, one.kind}
+		b = appendFrame(b, head, nil, one.request)
 	}
 	return b
 }
 
-// receive handles the next answer.
-func (l *lane) receive(in frames) error {
-	var head answerHead
-	answer, err := in.next(&head)
+// receive handles the next answer. head is only a buffer.
+func (l *lane) receive(in frames, head *answerHead) error {
+	answer, err := in.next(head)
 	var refusal error
 	if err == nil && head.isError {
 		e := new(remoteError)

@@ -25,7 +25,10 @@ func (c *Codec) Message(p **message.Message) {
 		Int(c, &m.Flag)
 		Int(c, &m.SysFlag)
 		Int(c, &m.BornTimestamp)
-		c.Text(&m.BornHost)
+		hasHost := m.BornHost.IsValid()
+		if c.Bool(&hasHost); hasHost {
+			c.Text(&m.BornHost)
+		}
 		Int(c, &m.ReconsumeTimes)
 		Int(c, &m.PreparedTransactionOffset)
 	})
