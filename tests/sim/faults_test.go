@@ -54,6 +54,9 @@ func (r *run) storm() {
 		case relief < 6 && m.process == nil:
 			m.start()
 		default:
+			for _, prelude := range r.preludes {
+				prelude()
+			}
 			f.strike(m)
 		}
 		time.Sleep(r.upTo(pick(r.plan, 10*time.Millisecond, time.Second, 4*time.Second, 12*time.Second)))

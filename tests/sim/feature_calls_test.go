@@ -56,14 +56,33 @@ func (t *topic) callers() {
 		c.atAnyNode(c.putOne)
 		c.atAnyNode(c.syncAndLook)
 	})
+	t.r.preludes = append(t.r.preludes, c.rush)
 	t.r.goal(goal{name: "answers", topic: t.name, needsSpace: true, check: c.areAnswered})
 	t.r.rule(c.checkCalls)
 }
 
-// atAnyNode runs a step at a node, unless that is down. Some contexts end while the call is on its way, and most
-// outlast a fail-over.
-func (c *callers) atAnyNode(step func(context.Context, *process)) {
-	p := oneOf(c.r.machines...).serving
+// rush begins calls at all nodes, and returns while they are on their way. A call takes only milliseconds, so a fault
+// would otherwise rarely strike between its record and its answer.
+func (c *callers) rush() {
+	for _, m := range c.r.machines {
+		for _, step := range []func(context.Context, *process){c.putOne, c.putSeries} {
+			c.r.busy++
+			go func() {
+				time.Sleep(rand.N(2 * latency))
+				c.at(m, step)
+				c.r.busy--
+			}()
+		}
+	}
+	time.Sleep(2*latency + rand.N(2*latency))
+}
+
+func (c *callers) atAnyNode(step func(context.Context, *process)) { c.at(oneOf(c.r.machines...), step) }
+
+// at runs a step at a node, unless that is down. Some contexts end while the call is on its way, and most outlast a
+// fail-over.
+func (c *callers) at(m *machine, step func(context.Context, *process)) {
+	p := m.serving
 	if p == nil {
 		return
 	}

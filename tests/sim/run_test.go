@@ -44,6 +44,7 @@ type run struct {
 	preparations []func(context.Context, *process) error
 	loops        []func(*process)
 	clients      []func()
+	preludes     []func() // run just before each fault of a storm
 	topics       []*topic
 	goals        []goal
 	rules        []rule
