@@ -420,3 +420,26 @@ func TestJobsTakenAheadGoToAnotherNodeIfTheHandlersAreBusy(t *testing.T) {
 		}
 	})
 }
+
+func TestDeadLettersAreThoseInTheTopicOfTheirGroup(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		p := newPeers(t, 1)[0].open()
+		p.send("job", 1)
+		o := group.Options{Topics: []string{topic}, AckWait: time.Second, Backoff: []time.Duration{0}, DeadLetterTopic: "own"}
+		g, err := group.Open(p.openScheduler(), workers, o)
+		must(t, err)
+		var b group.Batch
+		defer b.Release()
+		for range 3 {
+			must(t, g.Take(1, &b))
+			time.Sleep(2 * time.Second)
+		}
+		want := node.DeadLetter{Topic: topic, Attempts: 2, Error: "the receipt has expired"}
+		if got := p.deadLetters(); len(got) != 1 || got[0] != want {
+			t.Fatalf("the dead letters are %+v", got)
+		}
+		if must(t, errors.Join(p.Retry(t.Context(), workers, 0), g.Take(1, &b))); len(b.Leases) != 1 {
+			t.Error("the group does not get the job again")
+		}
+	})
+}

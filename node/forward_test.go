@@ -104,3 +104,22 @@ func TestCallsNeedTheSecretOfThePort(t *testing.T) {
 		slave.hasEnd(1)
 	})
 }
+
+// The promoted slave shows the last message only once another node has confirmed it again.
+func TestNewMasterRefusesNoCallForMessagesThatItStillHides(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		master, slave := openPair(t, synchronous, forwarding)
+		appended := bubble.Waiting(t, func() error { return master.appendOne(t.Context()) })
+		time.Sleep(bubble.Latency * 3 / 2) // the slave has the record, and will not learn that it is confirmed
+		master.machine.SetFault(slave.machine, memnet.Fault{Cut: memnet.Silent})
+		storetest.Must(t, waitfor.Receive(t, "the append", appended))
+		master.machine.SetFault(slave.machine, memnet.Fault{Cut: memnet.Reset})
+		master.close()
+		storetest.Must(t, slave.Promote(t.Context(), true))
+
+		trimmed := bubble.Waiting(t, func() error { return slave.Trim(t.Context(), topic, 0, 1) })
+		master.machine.SetFault(slave.machine, memnet.Fault{})
+		master.returnsTo(slave)
+		storetest.Must(t, waitfor.Receive(t, "the trim", trimmed))
+	})
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/node/calls"
 )
 
@@ -76,6 +77,10 @@ func (n *Node) forwardAndShow(ctx context.Context, kind calls.Kind, request call
 }
 
 func (n *Node) serveDescribeTopic(ctx context.Context, _ *calls.Call, topic *name) (calls.Value, error) {
+	// The log can have a change that is not confirmed yet.
+	if err := n.store.Sync(ctx); err != nil && !errors.Is(err, warmlog.ErrNoSpace) {
+		return nil, err
+	}
 	t, err := n.Topic(ctx, string(*topic))
 	return new(topicValue(t)), err
 }

@@ -134,7 +134,7 @@ func (o *operation) forwardLetter(ctx context.Context) error {
 	if err := checkWorkGroup(jobs.Group{Name: o.Group}); err != nil {
 		return err
 	}
-	for letter, err := range jobs.DeadLettersFrom(ctx, o.node.calls.Client, o.Group, o.ID) {
+	for letter, err := range jobs.DeadLetters(ctx, o.node.calls.Client, o.Group, o.ID) {
 		if err != nil {
 			return err
 		}

@@ -130,7 +130,7 @@ const orderedQueues = 64
 func QueueOf(key string) int32 { return int32(crc32.ChecksumIEEE([]byte(key)) % orderedQueues) }
 
 // DeadLetter describes a job that has failed for good. Its message is in queue 0 of the topic "%DLQ%" followed by the
-// name of its group, at the offset ID.
+// name of its group, or of the DeadLetterTopic of package group, at the offset ID.
 type DeadLetter struct {
 	ID int64 `json:"id"`
 	// Topic, QueueID and Offset are the place of the job. If the message has had no room for them among its properties,
@@ -151,7 +151,7 @@ func (n *Node) DeadLetters(ctx context.Context, group string) iter.Seq2[DeadLett
 			yield(DeadLetter{}, err)
 			return
 		}
-		for letter, err := range jobs.DeadLetters(ctx, n.calls.Client, group) {
+		for letter, err := range jobs.DeadLetters(ctx, n.calls.Client, group, 0) {
 			if !yield(DeadLetter(letter), err) {
 				return
 			}

@@ -89,6 +89,17 @@ func (c *connection) search() (err error) {
 	return err
 }
 
+// attempt is a call that the connection has begun.
+type attempt struct {
+	callHead
+	// from is the end of the log before the call, or math.MaxInt64 if a refusal for too few slaves shows that it has
+	// written nothing.
+	from int64
+	// isEarly is set while a new master hides the end of the log that it has taken over. The caller may know those
+	// messages, so a refusal such as that of a trim beyond the end of a queue proves nothing.
+	isEarly bool
+}
+
 // begin starts a call. It returns an error if the connection has ended.
 func (c *connection) begin(head callHead, request []byte) error {
 	if err := context.Cause(c.ctx); err != nil {
@@ -97,16 +108,17 @@ func (c *connection) begin(head callHead, request []byte) error {
 	call := &Call{ID: work.Call{Session: c.session, Number: head.number}, IsRepeated: head.number <= c.lastSent}
 	call.Stored = c.stored[head.number]
 	h, err := c.server.handlerOf(head.kind)
-	from := parts.Of(c.server.store).Appender.End()
+	p := parts.Of(c.server.store)
+	a := attempt{head, p.Appender.End(), p.Log.Max() < p.Replication.AcceptedFrom()}
 	switch isLost := call.IsRepeated && head.kind.isTraced() && call.Stored == nil; {
 	case err != nil:
-		c.answer(head, from, nil, err)
+		c.answer(a, nil, err)
 	case isLost && c.unknown != nil:
 		c.queue(head.number, nil, c.unknown)
 	case isLost && c.isOrdered && head.number < c.lastStored:
 		c.queue(head.number, nil, errPassed)
 	case h.begin != nil && call.Stored == nil:
-		c.beginInOrder(h, call, head, request)
+		c.beginInOrder(h, call, attempt{head, math.MaxInt64, a.isEarly}, request)
 	default:
 		request = slices.Clone(request)
 		c.running.Add(1)
@@ -117,7 +129,7 @@ func (c *connection) begin(head callHead, request []byte) error {
 			if err == nil {
 				answer, err = h.serve(c.ctx, call, request)
 			}
-			c.answer(head, from, answer, err)
+			c.answer(a, answer, err)
 		})
 	}
 	return nil
@@ -125,13 +137,13 @@ func (c *connection) begin(head callHead, request []byte) error {
 
 // beginInOrder starts a call without a goroutine. After a refusal, the next ordered call waits for the reason: if the
 // refused call will be sent again, none may pass it.
-func (c *connection) beginInOrder(h handler, call *Call, head callHead, request []byte) {
+func (c *connection) beginInOrder(h handler, call *Call, a attempt, request []byte) {
 	var answered chan struct{}
 	if c.isOrdered {
 		answered = make(chan struct{})
 	}
 	accepted := h.begin(c.ctx, call, request, func(answer Value, err error) {
-		c.answer(head, math.MaxInt64, answer, err)
+		c.answer(a, answer, err)
 		if answered != nil {
 			close(answered)
 		}
@@ -164,26 +176,25 @@ func AwaitConfirmed(ctx context.Context, store *warmlog.Store, end int64) error 
 	}
 }
 
-// answer sends the result of a call, or ends the connection so that the caller repeats it. from is the end of the log
-// before the call, or math.MaxInt64 if a refusal for too few slaves shows that it has written nothing.
-func (c *connection) answer(head callHead, from int64, answer Value, err error) {
+// answer sends the result of a call, or ends the connection so that the caller repeats it.
+func (c *connection) answer(a attempt, answer Value, err error) {
 	switch {
-	case err == nil || !IsPassing(err) && c.ctx.Err() == nil:
-		c.queue(head.number, answer, err)
-	case errors.Is(err, replication.ErrTooFew) && !c.isOrdered && c.hasWrittenNothing(head, from):
-		c.queue(head.number, nil, err)
+	case err == nil, !IsPassing(err) && !a.isEarly && c.ctx.Err() == nil:
+		c.queue(a.number, answer, err)
+	case errors.Is(err, replication.ErrTooFew) && !c.isOrdered && c.hasWrittenNothing(a):
+		c.queue(a.number, nil, err)
 	default:
 		c.end(err)
 	}
 }
 
-// hasWrittenNothing reports whether the log lacks the records of a call, which would lie above a physical offset.
-func (c *connection) hasWrittenNothing(head callHead, from int64) bool {
-	if from == math.MaxInt64 || !head.kind.isTraced() {
+// hasWrittenNothing reports whether the log lacks the records of a call.
+func (c *connection) hasWrittenNothing(a attempt) bool {
+	if a.from == math.MaxInt64 || !a.kind.isTraced() {
 		return true
 	}
-	found, err := parts.Of(c.server.store).FindCalls(c.ctx, c.session, from)
-	return err == nil && found[head.number] == nil && c.stored[head.number] == nil
+	found, err := parts.Of(c.server.store).FindCalls(c.ctx, c.session, a.from)
+	return err == nil && found[a.number] == nil && c.stored[a.number] == nil
 }
 
 // queue adds an answer for the sender.

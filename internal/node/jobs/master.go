@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/internal/node/calls"
 	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/node/workqueue"
+	"github.com/warmlog/warmlog/internal/store/parts"
 )
 
 var errStale = calls.Carry("stale", workqueue.ErrStale)
@@ -137,11 +138,16 @@ func (m *master) finish(ctx context.Context, c *calls.Call, r *settlement) (call
 	return nil, g.Finish(ctx, c.ID, r.leases[0], r.results)
 }
 
+// openForLetters opens a group without changing the topic for dead letters that its workers have chosen.
+func (m *master) openForLetters(name string) (*workqueue.Group, error) {
+	return m.open(&Group{name, workqueue.Options{DeadLetterTopic: parts.Of(m.store).Work.DeadLetterTopic(name)}})
+}
+
 // lettersPerCall limits the answer of calls.ListDeadLetters.
 const lettersPerCall = 1000
 
 func (m *master) list(ctx context.Context, _ *calls.Call, r *letterRequest) (calls.Value, error) {
-	g, err := m.open(&Group{Name: r.group})
+	g, err := m.openForLetters(r.group)
 	if err != nil {
 		return nil, err
 	}
@@ -150,7 +156,7 @@ func (m *master) list(ctx context.Context, _ *calls.Call, r *letterRequest) (cal
 }
 
 func (m *master) retry(ctx context.Context, c *calls.Call, r *letterRequest) (calls.Value, error) {
-	g, err := m.open(&Group{Name: r.group})
+	g, err := m.openForLetters(r.group)
 	if err != nil || c.Stored != nil {
 		return nil, err
 	}

@@ -123,13 +123,8 @@ func (w *Worker) Finish(ctx context.Context, l workqueue.Lease, results ...*mess
 	return w.Client.Do(ctx, calls.FinishJob, r, nil)
 }
 
-// DeadLetters yields the dead letters of a group that were not retried. It ends after an error.
-func DeadLetters(ctx context.Context, c *calls.Client, group string) iter.Seq2[workqueue.DeadLetter, error] {
-	return DeadLettersFrom(ctx, c, group, 0)
-}
-
-// DeadLettersFrom is [DeadLetters] from an ID on.
-func DeadLettersFrom(
+// DeadLetters yields the dead letters of a group that were not retried, from an ID on. It ends after an error.
+func DeadLetters(
 	ctx context.Context, c *calls.Client, group string, id int64,
 ) iter.Seq2[workqueue.DeadLetter, error] {
 	return func(yield func(workqueue.DeadLetter, error) bool) {

@@ -12,7 +12,7 @@ type StreamFunc func(ctx context.Context, stream io.ReadWriteCloser) error
 // Callees serve the calls that arrive at the port of a node.
 type Callees struct {
 	// Master serves a node while this one leads or is about to. The role of the store does not change again until it
-	// has returned.
+	// has returned. So a call must not wait for a change of the role or for a new epoch, which would wait for the call.
 	Master StreamFunc
 	// Operator serves the tool, in any role.
 	Operator StreamFunc
