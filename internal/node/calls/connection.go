@@ -12,6 +12,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/base/tasks"
+	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/work"
 	"github.com/warmlog/warmlog/replication"
@@ -117,7 +118,7 @@ func (c *connection) begin(head callHead, request []byte) error {
 		c.queue(head.number, nil, c.unknown)
 	case isLost && c.isOrdered && head.number < c.lastStored:
 		c.queue(head.number, nil, errPassed)
-	case h.begin != nil && call.Stored == nil:
+	case h.begin != nil && call.Stored == nil && (c.isOrdered || !isLost):
 		c.beginInOrder(h, call, attempt{head, math.MaxInt64, a.isEarly}, request)
 	default:
 		request = slices.Clone(request)
@@ -127,6 +128,14 @@ func (c *connection) begin(head callHead, request []byte) error {
 			var answer Value
 			err := c.awaitStored(call.Stored)
 			if err == nil {
+				answer, err = h.serve(c.ctx, call, request)
+			}
+			// Without its slaves, this master may still give way to a log that has the call. So a call that an earlier
+			// master has had must keep its number, and its caller must not get a certain refusal.
+			for isLost && c.isRefusedAlone(a, err) {
+				if !wake.Pause(c.ctx, maxPause) {
+					return // the caller sends it again
+				}
 				answer, err = h.serve(c.ctx, call, request)
 			}
 			c.answer(a, answer, err)
@@ -181,11 +190,16 @@ func (c *connection) answer(a attempt, answer Value, err error) {
 	switch {
 	case err == nil, !IsPassing(err) && !a.isEarly && c.ctx.Err() == nil:
 		c.queue(a.number, answer, err)
-	case errors.Is(err, replication.ErrTooFew) && !c.isOrdered && c.hasWrittenNothing(a):
+	case c.isRefusedAlone(a, err):
 		c.queue(a.number, nil, err)
 	default:
 		c.end(err)
 	}
+}
+
+// isRefusedAlone reports whether too few slaves have kept a call from writing, and other calls may pass it.
+func (c *connection) isRefusedAlone(a attempt, err error) bool {
+	return errors.Is(err, replication.ErrTooFew) && !c.isOrdered && c.hasWrittenNothing(a)
 }
 
 // hasWrittenNothing reports whether the log lacks the records of a call.
