@@ -31,6 +31,9 @@ type jobLoops struct {
 type jobStart struct {
 	placed
 	at time.Time
+	// mayBeUnconfirmed is set if the master may hand out ordered jobs without its slaves, as package group describes:
+	// in a static group, and while the disk of a slave is full.
+	mayBeUnconfirmed bool
 }
 
 // jobLoops adds workers at all nodes, which store a result for most jobs.
@@ -66,7 +69,8 @@ func (l *jobLoops) handle(ctx context.Context, p *process, job *node.Job) error 
 		return errDown
 	}
 	m, now := placedOf(&job.View), time.Now()
-	l.starts[m.queue] = append(l.starts[m.queue], jobStart{m, now})
+	mayBeUnconfirmed := !l.r.isLone() && (!l.r.hasLease() || l.r.hasFullDisk())
+	l.starts[m.queue] = append(l.starts[m.queue], jobStart{m, now, mayBeUnconfirmed})
 	l.got[m], l.gotAt[m.place] = now, now
 	l.checkHeaders(&job.View)
 	l.r.log("%s: %s starts %s at %v in attempt %d", p.name, l.group, m.id, m.place, job.Attempt)
@@ -102,12 +106,12 @@ func (l *jobLoops) checkOrder() {
 	}
 }
 
-// mayGoBack reports whether a fault explains that a job starts after a later one. One of their receipts must be lost,
-// which a static group always allows: a replaced master hands out ordered jobs without its slaves, as package group
-// describes. Or the clock of the master has ended the receipt of the earlier job while that was on its way.
+// mayGoBack reports whether a fault explains that a job starts after a later one. The group has lost one of their
+// receipts, or the clock of the master has ended that of the earlier job while it was on its way.
 func (l *jobLoops) mayGoBack(later, earlier jobStart) bool {
 	r, both := l.r, period{later.at.Add(-ackWait), earlier.at}
-	if !r.hasLease() && !r.isLone() && r.wasForked(both) {
+	mayBeUnconfirmed := later.mayBeUnconfirmed || earlier.mayBeUnconfirmed
+	if mayBeUnconfirmed && r.wasForked(both) {
 		return true
 	}
 	return r.wasWeak(both) || r.mayShorten(period{earlier.at.Add(-ackWait), earlier.at})
