@@ -68,6 +68,9 @@ func (s inner) FindCalls(ctx context.Context, session uint64, from int64) (map[u
 	return found, s.explained(err)
 }
 
+// Burst implements [parts.Calls].
+func (s inner) Burst() (end func()) { return s.acks.Burst() }
+
 // writeUpTo makes the files have the log up to a physical offset. A Flushed store has to sync it for that.
 func (s *Store) writeUpTo(ctx context.Context, end int64) error {
 	if err := s.appender.Publish(); err != nil || s.appender.Written() >= end {

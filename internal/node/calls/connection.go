@@ -61,14 +61,28 @@ func (c *connection) run(in frames, stream io.ReadWriteCloser) error {
 	if err == nil {
 		c.queue(0, nil, nil)
 	}
-	for head := new(callHead); err == nil; {
-		var request []byte
-		if request, err = in.next(head); err == nil {
-			err = c.begin(*head, request)
-		}
+	for err == nil {
+		err = c.beginArrived(in)
 	}
 	c.end(err)
 	return context.Cause(c.ctx)
+}
+
+// beginArrived waits for a call, and starts it with those that have arrived with it. Their appends share a sync.
+func (c *connection) beginArrived(in frames) error {
+	var head callHead
+	request, err := in.next(&head)
+	if err != nil {
+		return err
+	}
+	defer parts.Of(c.server.store).Burst()()
+	for err == nil {
+		if err = c.begin(head, request); err != nil || !in.hasNext() {
+			break
+		}
+		request, err = in.next(&head)
+	}
+	return err
 }
 
 // search finds the records of the calls that the caller will repeat.

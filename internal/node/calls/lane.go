@@ -3,22 +3,14 @@ package calls
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io"
-	"maps"
-	"math"
 	"math/rand/v2"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/base/backoff"
 	"github.com/warmlog/warmlog/internal/base/wake"
-	"github.com/warmlog/warmlog/internal/store/parts"
 )
 
 // A lane keeps the requests of its open calls, because it may have to send them again. These limits bound that memory
@@ -54,6 +46,10 @@ type lane struct {
 	async   atomic.Int64  // open calls with a callback
 	changed wake.Point    // a call is done, or the lane is closed
 	queued  chan struct{} // signalled when unsent has grown
+	// waking counts the answers that have arrived, until their callers run. woken is notified when none is left. With
+	// this and the master's bursts, 64 writers share one sync instead of two.
+	waking atomic.Int64
+	woken  wake.Point
 
 	mu          sync.Mutex // guards the rest; taken before that of callbacks
 	open        map[uint64]*call
@@ -87,6 +83,7 @@ func (l *lane) do(ctx context.Context, one *call) error {
 		l.abandonLocked(one, ctx.Err())
 		l.mu.Unlock()
 	}
+	l.endWaking()
 	return one.err
 }
 
@@ -163,6 +160,7 @@ func (l *lane) finishLocked(one *call, answer []byte, err error) {
 	one.request, one.answer, one.err = nil, answer, err
 	one.isDone.Store(true)
 	if one.callback == nil {
+		l.waking.Add(1)
 		close(one.done)
 	} else {
 		l.async.Add(-1)
@@ -202,133 +200,8 @@ func (l *lane) failAll() {
 	}
 }
 
-// run connects to the master again and again, until a connection ends without an open call.
-func (l *lane) run() {
-	ctx, replication := l.client.ctx, parts.Of(l.client.store).Replication
-	var pauses backoff.Backoff
-	for {
-		began := time.Now()
-		role, err := replication.CallMaster(ctx, l.converse)
-		if !l.noteFailure(err) || ctx.Err() != nil {
-			return
-		}
-		if role.Err() != nil || time.Since(began) > maxPause {
-			pauses.Reset()
-		}
-		wake.Pause(role, pauses.Next(minPause, maxPause))
+func (l *lane) endWaking() {
+	if l.waking.Add(-1) == 0 {
+		l.woken.Changed()
 	}
-}
-
-// noteFailure records why a connection has ended, and reports whether a call needs another one.
-func (l *lane) noteFailure(err error) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.failure, l.isConnected = err, len(l.open) > 0
-	return l.isConnected
-}
-
-// converse sends the open calls over a connection, and receives their answers.
-func (l *lane) converse(ctx context.Context, stream io.ReadWriteCloser) error {
-	in, head := newFrames(stream, math.MaxUint32), new(answerHead)
-	if _, err := stream.Write(appendFrame(nil, l.resume(), nil, nil)); err != nil {
-		return err
-	}
-	// No call leaves before the first answer. A connection that the network has delayed could otherwise bring calls to
-	// the master after a later one has searched the log for them.
-	if err := l.receive(in, head); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	var sender sync.WaitGroup
-	defer sender.Wait()
-	defer stream.Close()
-	defer cancel()
-	sender.Go(func() { l.send(ctx, stream) })
-	for {
-		if err := l.receive(in, head); err != nil {
-			return err
-		}
-	}
-}
-
-// resume queues all open calls for a new connection.
-func (l *lane) resume() *resumption {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	r := &resumption{session: l.session, isOrdered: l.isOrdered, since: Position{math.MaxInt64, math.MaxInt64}}
-	l.unsent = slices.SortedFunc(maps.Values(l.open), func(a, b *call) int { return cmp.Compare(a.number, b.number) })
-	for _, one := range l.unsent {
-		if one.wasSent {
-			r.lastSent = one.number
-		}
-		if one.wasSent && one.kind.isTraced() {
-			r.since = r.since.earlier(one.since)
-		}
-	}
-	return r
-}
-
-// send writes the queued calls until ctx ends. The receiver gets the error of a write, too.
-func (l *lane) send(ctx context.Context, stream io.WriteCloser) {
-	defer stream.Close()
-	var b []byte
-	for {
-		if b = l.appendUnsent(recycled(b)); len(b) > 0 {
-			if _, err := stream.Write(b); err != nil {
-				return
-			}
-			continue
-		}
-		select {
-		case <-l.queued:
-			runtime.Gosched() // the other callers that the same answers have woken then share the write
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// appendUnsent appends the frames of the next calls.
-func (l *lane) appendUnsent(b []byte) []byte {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	head := new(callHead)
-	for len(l.unsent) > 0 && len(b) < bufferSize {
-		one := l.unsent[0]
-		if l.unsent[0], l.unsent = nil, l.unsent[1:]; one.isDone.Load() {
-			continue
-		}
-		if one.wasSent { // the master that has had it before may return
-			one.since = one.since.earlier(l.visible)
-		} else {
-			one.since, one.wasSent = l.visible, true
-		}
-		*head = callHead{one.number, one.kind}
-		b = appendFrame(b, head, nil, one.request)
-	}
-	return b
-}
-
-// receive handles the next answer. head is only a buffer.
-func (l *lane) receive(in frames, head *answerHead) error {
-	answer, err := in.next(head)
-	var refusal error
-	if err == nil && head.isError {
-		e := new(remoteError)
-		_, err = decode(answer, e)
-		answer, refusal = nil, e
-	}
-	switch {
-	case err != nil:
-		return err
-	case head.number == 0 && refusal != nil:
-		return errors.New(refusal.Error()) // the master ends the connection
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.visible, l.failure = head.visible, nil
-	if one := l.open[head.number]; one != nil {
-		l.finishLocked(one, slices.Clone(answer), refusal)
-	}
-	return nil
 }

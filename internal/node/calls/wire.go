@@ -164,6 +164,12 @@ func (f frames) next(head Value) ([]byte, error) {
 	return decode(frame[lengthSize:], head)
 }
 
+// hasNext reports whether a whole frame has arrived.
+func (f frames) hasNext() bool {
+	length, _ := f.r.Peek(min(lengthSize, f.r.Buffered())) // they are buffered
+	return len(length) == lengthSize && f.r.Buffered() >= lengthSize+int(binary.BigEndian.Uint32(length))
+}
+
 // recycled empties a buffer, or drops it if one large frame has made it grow.
 func recycled(b []byte) []byte {
 	if cap(b) > 4*bufferSize {

@@ -70,6 +70,9 @@ type Queue struct {
 	room    wake.Point  // bytes and calls have fallen
 	calling atomic.Bool // a batch has its turn for the callbacks
 
+	bursts    atomic.Int32 // see Burst
+	burstsEnd wake.Point
+
 	// last is closed when all batches so far are complete; nil if that is known. Used by Run, and with draining held
 	// once that has stopped.
 	last     chan struct{}
@@ -135,6 +138,7 @@ func (a *Queue) Run(ctx context.Context) {
 			a.Drain()
 			return
 		}
+		a.awaitBursts(ctx)
 		if a.begin(); a.last == nil {
 			continue
 		}
@@ -146,6 +150,28 @@ func (a *Queue) Run(ctx context.Context) {
 		}
 		delay.Stop()
 	}
+}
+
+// maxBurst limits the wait for a burst, whose caller may block.
+const maxBurst = time.Millisecond
+
+// Burst keeps the next batch from beginning until end is called. It is for a caller with many appends at hand, whose
+// first one would otherwise get a sync of its own.
+func (a *Queue) Burst() (end func()) {
+	a.bursts.Add(1)
+	return func() {
+		a.bursts.Add(-1)
+		a.burstsEnd.Changed()
+	}
+}
+
+func (a *Queue) awaitBursts(ctx context.Context) {
+	if a.bursts.Load() == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxBurst)
+	defer cancel()
+	_ = a.burstsEnd.Wait(ctx, func() bool { return a.bursts.Load() == 0 }) // the batch begins in any case
 }
 
 // Drain completes all appends that wait.

@@ -13,6 +13,8 @@ type Calls interface {
 	// by the numbers of the calls. A record or the end of the log must lie at that offset. The error is
 	// warmlog.ErrGone or warmlog.ErrCorrupt if the log cannot tell.
 	FindCalls(ctx context.Context, session uint64, from int64) (map[uint64][]CallRecord, error)
+	// Burst is acks.Queue.Burst, for the calls of PutAsync that have arrived together.
+	Burst() (end func())
 	// TrimFor is warmlog.Store.Trim for a call.
 	TrimFor(ctx context.Context, call work.Call, topic string, id int32, below int64) error
 }
