@@ -1,6 +1,7 @@
 package calls
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -8,6 +9,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/warmlog/warmlog"
@@ -38,6 +40,8 @@ type connection struct {
 	stored     map[uint64][]parts.CallRecord
 	lastStored uint64
 	unknown    error
+
+	hasPrevailed atomic.Bool // see awaitPrevailing
 
 	tasks   tasks.Queue
 	running sync.WaitGroup
@@ -125,7 +129,11 @@ func (c *connection) begin(head callHead, request []byte) error {
 	h, err := c.server.handlerOf(head.kind)
 	p := parts.Of(c.server.store)
 	a := attempt{head, p.Appender.End(), p.Log.Max() < p.Replication.AcceptedFrom()}
-	switch isLost := call.IsRepeated && head.kind.isTraced() && call.Stored == nil; {
+	isLost := call.IsRepeated && head.kind.isTraced() && call.Stored == nil
+	if isLost && c.isOrdered && err == nil {
+		err = c.awaitPrevailing()
+	}
+	switch {
 	case err != nil:
 		c.answer(a, nil, err)
 	case isLost && c.unknown != nil:
@@ -139,21 +147,37 @@ func (c *connection) begin(head callHead, request []byte) error {
 		c.running.Add(1)
 		c.tasks.Go(func() {
 			defer c.running.Done()
-			var answer Value
-			err := c.awaitStored(call.Stored)
-			if err == nil {
-				answer, err = h.serve(c.ctx, call, request)
-			}
-			// Without its slaves, this master may still give way to a log that has the call. So a call that an earlier
-			// master has had must keep its number, and its caller must not get a certain refusal.
-			for isLost && c.isRefusedAlone(a, err) {
-				if !wake.Pause(c.ctx, maxPause) {
-					return // the caller sends it again
-				}
-				answer, err = h.serve(c.ctx, call, request)
-			}
+			answer, err := c.serve(h, call, request, isLost || head.kind == PutAgain)
 			c.answer(a, answer, err)
 		})
+	}
+	return nil
+}
+
+// serve carries out a call in a goroutine of its own. isLost is set if another log may have its records.
+func (c *connection) serve(h handler, call *Call, request []byte, isLost bool) (Value, error) {
+	if err := c.awaitStored(call.Stored); err != nil {
+		return nil, err
+	}
+	answer, err := h.serve(c.ctx, call, request)
+	if isRefused := err != nil && (!IsPassing(err) || errors.Is(err, replication.ErrTooFew)); isRefused && isLost {
+		err = cmp.Or(c.awaitPrevailing(), err)
+	}
+	return answer, err
+}
+
+// awaitPrevailing waits until the slaves have confirmed this log. Until then, the log of an earlier master may still
+// replace it, and bring back a call that this master has refused.
+func (c *connection) awaitPrevailing() error {
+	for !c.hasPrevailed.Load() {
+		switch err := c.server.store.Sync(c.ctx); {
+		case err == nil, errors.Is(err, warmlog.ErrNoSpace):
+			c.hasPrevailed.Store(true)
+		case !errors.Is(err, replication.ErrTooFew):
+			return err
+		case !wake.Pause(c.ctx, maxPause/4):
+			return context.Cause(c.ctx)
+		}
 	}
 	return nil
 }
@@ -204,16 +228,11 @@ func (c *connection) answer(a attempt, answer Value, err error) {
 	switch {
 	case err == nil, !IsPassing(err) && !a.isEarly && c.ctx.Err() == nil:
 		c.queue(a.number, answer, err)
-	case c.isRefusedAlone(a, err):
+	case errors.Is(err, replication.ErrTooFew) && !c.isOrdered && c.hasWrittenNothing(a):
 		c.queue(a.number, nil, err)
 	default:
 		c.end(err)
 	}
-}
-
-// isRefusedAlone reports whether too few slaves have kept a call from writing, and other calls may pass it.
-func (c *connection) isRefusedAlone(a attempt, err error) bool {
-	return errors.Is(err, replication.ErrTooFew) && !c.isOrdered && c.hasWrittenNothing(a)
 }
 
 // hasWrittenNothing reports whether the log lacks the records of a call.
