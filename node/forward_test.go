@@ -123,3 +123,28 @@ func TestNewMasterRefusesNoCallForMessagesThatItStillHides(t *testing.T) {
 		storetest.Must(t, waitfor.Receive(t, "the trim", trimmed))
 	})
 }
+
+// A promoted slave would lack the receipts and acknowledgements, and repeat the first job after the second.
+func TestOrderedJobsWaitForTheSlaveOfAStaticMaster(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		master, slave := openPair(t, synchronous)
+		master.fill("job", 1)
+		slave.close()
+		time.Sleep(time.Second)
+		ctx, stop := context.WithCancel(t.Context())
+		ended := bubble.Waiting(t, func() error {
+			o := node.WorkOptions{Topic: topic, Group: group, Ordered: true}
+			return master.Work(ctx, o, func(_ context.Context, job *node.Job) error {
+				if stop(); job.Attempt != 1 {
+					t.Errorf("the attempt is %d", job.Attempt)
+				}
+				return nil
+			})
+		})
+		if time.Sleep(time.Minute); ctx.Err() != nil {
+			t.Error("the job has begun without its slave")
+		}
+		slave.open()
+		_ = waitfor.Receive(t, "the job", ended) // with the error of its context
+	})
+}

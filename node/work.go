@@ -22,16 +22,20 @@ type WorkOptions struct {
 	Topic, Group string
 	// Workers is the number of handlers that run at the same time in this loop, at most 65,536. 0: 16.
 	Workers int
-	// Ordered runs the jobs of each queue one after the other, across all processes and fail-overs. Producers choose the
-	// queue with [QueueOf]. A job that waits for its next attempt holds up its queue, until it becomes a dead letter.
+	// Ordered runs the jobs of each queue one after the other, across all processes and fail-overs. Producers choose
+	// the queue with [QueueOf]. A job that waits for its next attempt holds up its queue, until it becomes a dead
+	// letter.
+	//
+	// A job starts only once the slaves that an append needs have its receipt. The one exception is a slave whose disk
+	// is full, because the workers may have to free it. A fail-over in that time can repeat jobs out of their order.
 	//
 	// A handler that ignores its context, or whose process stands still, can overlap the next attempt of its job.
 	Ordered bool
 	// AckWait is the time after which the job of a dead process counts as failed, and at least a second. It does not
 	// limit a handler, because the loop extends the receipts of running jobs. 0: 10 s.
 	AckWait time.Duration
-	// Backoff has the pauses after the first failed attempt, the second one and so on. A job that fails once more becomes
-	// a dead letter. Empty: 1 s, 5 s, 30 s, 2 min and 10 min.
+	// Backoff has the pauses after the first failed attempt, the second one and so on. A job that fails once more
+	// becomes a dead letter. Empty: 1 s, 5 s, 30 s, 2 min and 10 min.
 	Backoff []time.Duration
 }
 
@@ -63,9 +67,9 @@ type Job struct {
 	message.View
 	// Attempt counts from 1.
 	Attempt int
-	// Results are messages that the handler wants to store. If it returns nil, they are appended in one atomic batch with
-	// the acknowledgement of the job, and so exactly once. They are never left out as duplicates. If they are invalid or
-	// exceed a segment, the attempt has failed.
+	// Results are messages that the handler wants to store. If it returns nil, they are appended in one atomic batch
+	// with the acknowledgement of the job, and so exactly once. They are never left out as duplicates. If they are
+	// invalid or exceed a segment, the attempt has failed.
 	Results []*message.Message
 }
 
@@ -82,11 +86,11 @@ var ErrGiveUp = jobs.ErrGiveUp
 // The context of a handler ends with ctx, and shortly before its receipt expires because no master has extended it. An
 // error of the handler then uses up no attempt, and the job is due again at once.
 //
-// While its handlers are quick, the loop takes the jobs of the next 10 ms ahead. If the process dies, they lose an attempt
-// like the running ones.
+// While its handlers are quick, the loop takes the jobs of the next 10 ms ahead. If the process dies, they lose an
+// attempt like the running ones.
 //
-// Work returns when all handlers have, with the error of ctx, an [ErrInvalid], or warmlog.ErrClosed. Let it return before
-// you close the node, or its jobs wait for WorkOptions.AckWait.
+// Work returns when all handlers have, with the error of ctx, an [ErrInvalid], or warmlog.ErrClosed. Let it return
+// before you close the node, or its jobs wait for WorkOptions.AckWait.
 //
 // The state of the group is that of package group, whose calls can list, move and delete it.
 func (n *Node) Work(ctx context.Context, o WorkOptions, handler func(context.Context, *Job) error) error {
@@ -94,7 +98,8 @@ func (n *Node) Work(ctx context.Context, o WorkOptions, handler func(context.Con
 		return invalidError("the handler is nil")
 	}
 	group := jobs.Group{Name: o.Group, Options: workqueue.Options{
-		Topics: []string{o.Topic}, Ordered: o.Ordered, AckWait: cmp.Or(o.AckWait, defaultAckWait), Backoff: defaultBackoff,
+		Topics: []string{o.Topic}, Ordered: o.Ordered, AckWait: cmp.Or(o.AckWait, defaultAckWait),
+		Backoff: defaultBackoff,
 	}}
 	if len(o.Backoff) > 0 {
 		group.Backoff = slices.Clone(o.Backoff)
@@ -125,8 +130,8 @@ func checkWorkGroup(g jobs.Group) error {
 const orderedQueues = 64
 
 // QueueOf returns the queue for the jobs of a key, such as a customer. Use it as the QueueID of their messages, so that
-// WorkOptions.Ordered runs them in the order of their appends. It is the CRC-32 of the key modulo 64, so up to 64 jobs of
-// different keys run at the same time. If you create the topic with a number of Queues, give it 64.
+// WorkOptions.Ordered runs them in the order of their appends. It is the CRC-32 of the key modulo 64, so up to 64 jobs
+// of different keys run at the same time. If you create the topic with a number of Queues, give it 64.
 func QueueOf(key string) int32 { return int32(crc32.ChecksumIEEE([]byte(key)) % orderedQueues) }
 
 // DeadLetter describes a job that has failed for good. Its message is in queue 0 of the topic "%DLQ%" followed by the
@@ -143,8 +148,8 @@ type DeadLetter struct {
 	Error string `json:"error"`
 }
 
-// DeadLetters yields the dead letters of a group that were not retried, the oldest first. It works at any node, and ends
-// after an error.
+// DeadLetters yields the dead letters of a group that were not retried, the oldest first. It works at any node, and
+// ends after an error.
 func (n *Node) DeadLetters(ctx context.Context, group string) iter.Seq2[DeadLetter, error] {
 	return func(yield func(DeadLetter, error) bool) {
 		if err := checkWorkGroup(jobs.Group{Name: group}); err != nil {

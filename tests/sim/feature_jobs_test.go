@@ -31,8 +31,8 @@ type jobLoops struct {
 type jobStart struct {
 	placed
 	at time.Time
-	// mayBeUnconfirmed is set if the master may hand out ordered jobs without its slaves, as package group describes:
-	// in a static group, and while the disk of a slave is full.
+	// mayBeUnconfirmed is set if the master may hand out ordered jobs without its slaves, which it does while the
+	// disk of one is full.
 	mayBeUnconfirmed bool
 }
 
@@ -69,7 +69,7 @@ func (l *jobLoops) handle(ctx context.Context, p *process, job *node.Job) error 
 		return errDown
 	}
 	m, now := placedOf(&job.View), time.Now()
-	mayBeUnconfirmed := !l.r.isLone() && (!l.r.hasLease() || l.r.hasFullDisk())
+	mayBeUnconfirmed := !l.r.isLone() && l.r.hasFullDisk()
 	l.starts[m.queue] = append(l.starts[m.queue], jobStart{m, now, mayBeUnconfirmed})
 	l.got[m], l.gotAt[m.place] = now, now
 	l.checkHeaders(&job.View)

@@ -57,8 +57,12 @@ func (g *Group) admitOrdered(ctx context.Context, req *Request, isRepetition boo
 	return g.confirmationOf(req, wait).Await(ctx)
 }
 
-// isExcused reports whether an error is that for missing slaves, and these cannot have elected another master.
+// isExcused reports whether an error is that for missing slaves, and these cannot have elected another master. An
+// operator can still promote one, so a strict handle excuses only a slave that needs the workers to free its disk.
 func (g *Group) isExcused(err error) bool {
+	if g.isStrict && g.o.Ordered && !errors.Is(err, parts.ErrFullSlave) {
+		return false
+	}
 	return errors.Is(err, parts.ErrTooFew) && !g.journal.MayBeDeposed()
 }
 

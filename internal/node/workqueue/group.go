@@ -54,6 +54,8 @@ type Group struct {
 	admit Admission       // see Admitting; may be nil
 	token int64           // see Demand; 0: each take has a new one
 	call  work.Call       // see forCall
+	// isStrict is set for the jobs of node.Node.Work: see isExcused.
+	isStrict bool
 }
 
 // shared is the part of a group that all its handles have in common.

@@ -7,7 +7,9 @@ import (
 
 // As returns a handle of the group whose writes have a class.
 func (g *Group) As(class work.Class) *Group {
-	return &Group{shared: g.shared, class: class, place: g.place, admit: g.admit, token: g.token, call: g.call}
+	handle := *g
+	handle.class = class
+	return &handle
 }
 
 // Admission decides whether a group takes the messages that it has read. An error leaves them visible, and ends the

@@ -23,8 +23,8 @@ type Demand struct {
 	Token int64
 	Max   int
 	Wait  time.Duration // for the first message
-	// IsOneBatch limits the messages to those of one Pull. Otherwise they may be from many queues, and share the wait for
-	// their confirmation.
+	// IsOneBatch limits the messages to those of one Pull. Otherwise they may be from many queues, and share the wait
+	// for their confirmation.
 	IsOneBatch bool
 }
 
@@ -35,7 +35,7 @@ const maxDemandBytes = 4 << 20
 // nil.
 func (g *Group) TakeAll(ctx context.Context, d Demand, collect func(*Batch) error) error {
 	g = g.As(g.class)
-	g.token = d.Token
+	g.token, g.isStrict = d.Token, !d.IsOneBatch
 	var b Batch
 	defer b.Release()
 	last, err := g.takeAny(ctx, d.Max, &b)
@@ -48,7 +48,8 @@ func (g *Group) TakeAll(ctx context.Context, d Demand, collect func(*Batch) erro
 	}
 	for bytes := int64(0); err == nil; {
 		d.Max, bytes = d.Max-len(b.Leases), bytes+b.Bytes
-		if err = collect(&b); err != nil || len(b.Leases) == 0 || d.Max <= 0 || d.IsOneBatch || bytes >= maxDemandBytes {
+		isEnough := d.Max <= 0 || d.IsOneBatch || bytes >= maxDemandBytes
+		if err = collect(&b); err != nil || len(b.Leases) == 0 || isEnough {
 			break
 		}
 		b.Reset()
