@@ -18,14 +18,14 @@
 // from backups. The first master then copies the best log of all, so one intact volume is enough.
 //
 // If no node has its volume, the group cannot tell that from a first start, and begins empty. A volume that returns
-// afterwards is refused and left as it is, and its node reports the fault "refused". To go back to that volume, stop all
-// nodes, move away the directories of the others and the folder "voter" of that volume, and start them again.
+// afterwards is refused and left as it is, and its node reports the fault "refused". To go back to that volume, stop
+// all nodes, move away the directories of the others and the folder "voter" of that volume, and start them again.
 //
 // # Changing the group
 //
 // To add nodes, start them with empty directories and the longer list, and restart the others with that list, one by
-// one. A node that lists only itself grows in the same way. To take one out, stop it, restart the others with the shorter
-// list, and run "warmlog remove-node".
+// one. A node that lists only itself grows in the same way. To take one out, stop it, restart the others with the
+// shorter list, and run "warmlog remove-node".
 //
 // This is the only package besides replication/raftlease that links Raft. docs/tutorial.md shows it step by step.
 package cluster
@@ -103,7 +103,7 @@ func (o *Options) resolve() (peers.List, node.Options, error) {
 	case size > 0 && size < minSecret:
 		err = fmt.Errorf("Options.Secret has %d bytes, must have at least %d", size, minSecret)
 	case r.Master != nil, r.Lease != nil, len(r.Replicas) > 0, r.Address != "" && r.Address != list.Self:
-		err = errors.New("Options.Node.Replication has a Master, Lease, Replicas or Address, which Self and Peers replace")
+		err = errors.New("Self and Peers replace the Master, Lease, Replicas and Address of Options.Node.Replication")
 	}
 	n.Forward, n.ClientAddress, n.Logger = true, cmp.Or(n.ClientAddress, list.Self), cmp.Or(o.Logger, n.Logger)
 	n.Replication.TLS = cmp.Or(o.TLS, r.TLS)

@@ -7,7 +7,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -77,14 +76,15 @@ func TestForwardedMessageKeepsItsFields(t *testing.T) {
 				ReconsumeTimes: v.ReconsumeTimes(), PreparedTransactionOffset: v.PreparedTransactionOffset(),
 			}
 			for name, value := range v.Properties().All() {
-				copied.Properties = append(copied.Properties, message.Property{Name: string(name), Value: string(value)})
+				property := message.Property{Name: string(name), Value: string(value)}
+				copied.Properties = append(copied.Properties, property)
 			}
 			copies = append(copies, copied)
 		}
 		// A copy of the forwarded record does not get the name of its call.
 		own, forwarded := &copies[0], &copies[1]
-		if len(forwarded.Properties) != len(own.Properties)+1 ||
-			!reflect.DeepEqual(message.AppendRecord(nil, own, m.BornHost, true), message.AppendRecord(nil, forwarded, m.BornHost, true)) {
+		encode := func(m *message.Message) []byte { return message.AppendRecord(nil, m, m.BornHost, true) }
+		if len(forwarded.Properties) != len(own.Properties)+1 || !slices.Equal(encode(own), encode(forwarded)) {
 			t.Errorf("the properties are %q and %q", own.Properties, forwarded.Properties)
 		}
 	})
@@ -112,7 +112,7 @@ func TestRefusalsOfTheMasterKeepTheirKind(t *testing.T) {
 		if err := p.Trim(ctx, "none", 0, 1); !errors.Is(err, warmlog.ErrUnknownQueue) {
 			t.Errorf("the trim of an unknown queue gives %v", err)
 		}
-		if err := p.ChangeTopic(ctx, "none", func(*node.Topic) error { return nil }); !errors.Is(err, node.ErrUnknownTopic) {
+		if err := p.ChangeTopic(ctx, "none", addQueue); !errors.Is(err, node.ErrUnknownTopic) {
 			t.Errorf("the change of an unknown topic gives %v", err)
 		}
 		p.has("a0")
@@ -221,7 +221,8 @@ func TestLongerListGrowsTheGroup(t *testing.T) {
 			want = append(want, all[size-1].send(list[size-1], 2)...)
 			master := all[:size].settled()[0]
 			waitfor.Equal(t, "the voters", size, func() int {
-				return len(slices.DeleteFunc(master.Replication().Voters(), func(v replication.Voter) bool { return !v.Votes }))
+				lacksVote := func(v replication.Voter) bool { return !v.Votes }
+				return len(slices.DeleteFunc(master.Replication().Voters(), lacksVote))
 			})
 			if acks := master.Replication().Acks(); acks != size/2 {
 				t.Errorf("appends at %d nodes wait for %d slaves", size, acks)
@@ -332,16 +333,16 @@ func TestOpenNamesTheWrongOption(t *testing.T) {
 	secret := []byte("sixteen bytes or more")
 	wired := node.Options{Replication: replication.Options{Master: replication.At(other)}}
 	for want, o := range map[string]cluster.Options{
-		"Options.Self is \"\"":         {},
-		"Options.Self is \":7000\"":    {Self: ":7000"},
-		"Options.Self is \"0.0.0.0:1":  {Self: "0.0.0.0:1"},
-		"not one HOST:PORT":            {Self: self, Peers: []string{self + "," + other}},
-		"twice":                        {Self: self, Peers: []string{self, " " + self}},
-		"lacks " + self:                {Self: self, Peers: []string{other}},
-		"cannot reach":                 {Self: "localhost:7000", Peers: []string{"localhost:7000", other}},
-		"must have at least 16":        {Self: self, Secret: []byte("short")},
-		"Secret":                       {Self: self, Peers: []string{self, other, ""}},
-		"which Self and Peers replace": {Self: self, Secret: secret, Node: wired},
+		"Options.Self is \"\"":        {},
+		"Options.Self is \":7000\"":   {Self: ":7000"},
+		"Options.Self is \"0.0.0.0:1": {Self: "0.0.0.0:1"},
+		"not one HOST:PORT":           {Self: self, Peers: []string{self + "," + other}},
+		"twice":                       {Self: self, Peers: []string{self, " " + self}},
+		"lacks " + self:               {Self: self, Peers: []string{other}},
+		"cannot reach":                {Self: "localhost:7000", Peers: []string{"localhost:7000", other}},
+		"must have at least 16":       {Self: self, Secret: []byte("short")},
+		"Secret":                      {Self: self, Peers: []string{self, other, ""}},
+		"Self and Peers replace":      {Self: self, Secret: secret, Node: wired},
 	} {
 		dir := t.TempDir()
 		_, err := cluster.Open(t.Context(), dir, o)

@@ -203,6 +203,11 @@ func TestRepeatedRemovalSparesLaterMessages(t *testing.T) {
 	})
 }
 
+func addQueue(t *node.Topic) error {
+	t.Queues++
+	return nil
+}
+
 func TestConcurrentChangesOfATopicAllCount(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		all := openThree(t)
@@ -212,7 +217,7 @@ func TestConcurrentChangesOfATopicAllCount(t *testing.T) {
 		for _, p := range all {
 			callers.Go(func() {
 				for range rounds {
-					if err := p.ChangeTopic(t.Context(), topic, func(t *node.Topic) error { t.Queues++; return nil }); err != nil {
+					if err := p.ChangeTopic(t.Context(), topic, addQueue); err != nil {
 						t.Error(err)
 					}
 				}
@@ -324,13 +329,15 @@ func TestErrorTellsWhetherTheOutcomeIsUnknown(t *testing.T) {
 		}
 		all[0].machine.SetFault(all[1].machine, silent)
 		all[0].machine.SetFault(all[2].machine, silent)
-		if err := try("unknown", moment); !errors.Is(err, node.ErrUnknownOutcome) || !errors.Is(err, context.DeadlineExceeded) {
+		err := try("unknown", moment)
+		if !errors.Is(err, node.ErrUnknownOutcome) || !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("a call without an answer returns %v", err)
 		}
 		all[0].cut(reset, all[1:]...)
 		all[1].cut(reset, all[2])
 		time.Sleep(expiry)
-		if err := try("unsent", expiry); errors.Is(err, node.ErrUnknownOutcome) || !errors.Is(err, context.DeadlineExceeded) {
+		err = try("unsent", expiry)
+		if errors.Is(err, node.ErrUnknownOutcome) || !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("a call without a master returns %v", err)
 		}
 		all[1].cut(intact, all[0], all[2])
@@ -381,6 +388,26 @@ func TestCallsWaitWithinALimitWhileTheMasterIsAway(t *testing.T) {
 		}
 		if p.close(); accepted < 100 || failed != accepted+1 {
 			t.Errorf("%d calls were accepted, and %d have called back", accepted, failed)
+		}
+	})
+}
+
+// The records of these calls have a further property, which must not keep any node from applying them.
+func TestForwardedRemovalsOutlastARestartOfAllNodes(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		all := openThree(t)
+		p, ctx := all[1], t.Context()
+		p.send("old", 3)
+		must(t, errors.Join(p.CreateTopic(ctx, node.Topic{Name: "gone"}), p.Trim(ctx, topic, 0, 2)))
+		_, err := p.Append(ctx, &message.Message{Topic: "gone"})
+		must(t, errors.Join(err, p.DeleteTopic(ctx, "gone")))
+		all.close()
+		for _, p := range all.open() {
+			waitfor.Call(t, "the barrier", p.Sync)
+			first, _, _ := p.Store().QueueBounds(ctx, topic, 0)
+			if _, err := p.Topic(ctx, "gone"); first != 2 || !errors.Is(err, node.ErrUnknownTopic) {
+				t.Errorf("the queue begins at %d, and the deleted topic gives %v", first, err)
+			}
 		}
 	})
 }

@@ -46,7 +46,8 @@ func newPeers(t *testing.T, count int) (all peers) {
 		p := &peer{t: t, dir: t.TempDir()}
 		r := &p.options.Node.Replication
 		p.machine = bubble.Connect(t, r)
-		p.options.Self, p.options.Secret, r.Listen, r.TrustedNetwork = r.Listen, []byte("sixteen bytes or more"), "", false
+		p.options.Self, p.options.Secret = r.Listen, []byte("sixteen bytes or more")
+		r.Listen, r.TrustedNetwork = "", false
 		store := &p.options.Node.Store
 		store.SegmentSize, store.QueueFileSize, store.IndexEntries = 1<<20, 20_000, 4096
 		store.Deduplication.MaxBytes = 1 << 20

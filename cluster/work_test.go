@@ -103,7 +103,9 @@ func TestAllNodesShareTheJobs(t *testing.T) {
 		all[1].send("job", 6)
 		time.Sleep(2 * expiry)
 		got := strings.Fields(fmt.Sprint(&shares[0], &shares[1], &shares[2]))
-		if slices.Sort(got); fmt.Sprint(got) != "[job0/1 job1/1 job2/1 job3/1 job4/1 job5/1]" || len(shares[2].all) != 2 {
+		slices.Sort(got)
+		share := len(strings.Fields(shares[2].String()))
+		if fmt.Sprint(got) != "[job0/1 job1/1 job2/1 job3/1 job4/1 job5/1]" || share != 2 {
 			t.Errorf("the nodes have run %v, %v and %v", &shares[0], &shares[1], &shares[2])
 		}
 	})
@@ -115,7 +117,10 @@ func TestFailedJobIsRetriedAndThenADeadLetter(t *testing.T) {
 		runs, cause string
 	}
 	bubble.Each(t, map[string]row{
-		"error": {func(_ context.Context, j *node.Job) error { return fmt.Errorf("no\x01%d", j.Attempt) }, "b/1 b/2 b/3", "no?3"},
+		"error": {
+			func(_ context.Context, j *node.Job) error { return fmt.Errorf("no\x01%d", j.Attempt) },
+			"b/1 b/2 b/3", "no?3",
+		},
 		"panic": {func(context.Context, *node.Job) error { panic("boom") }, "b/1 b/2 b/3", "panic: boom"},
 		"exit": {
 			func(context.Context, *node.Job) error { runtime.Goexit(); return nil },
@@ -153,7 +158,8 @@ func TestRetryIsForItsOwnGroupAlone(t *testing.T) {
 		p, ctx := all[1], t.Context()
 		p.send("job", 2)
 		var own, other runs
-		stop := p.work(node.WorkOptions{Workers: 1}, own.of(func(context.Context, *node.Job) error { return node.ErrGiveUp }))
+		giveUp := func(context.Context, *node.Job) error { return node.ErrGiveUp }
+		stop := p.work(node.WorkOptions{Workers: 1}, own.of(giveUp))
 		p.work(node.WorkOptions{Group: "others", Workers: 1}, other.of(nil))
 		own.stay(t, "job0/1 job1/1")
 		must(t, p.Trim(ctx, topic, 0, 2))
@@ -249,7 +255,9 @@ func TestResultsOfAJobAreStoredOnce(t *testing.T) {
 		p.work(node.WorkOptions{}, func(_ context.Context, job *node.Job) error {
 			started <- struct{}{}
 			<-release
-			job.Results = []*message.Message{{Topic: "results", Body: []byte("a")}, {Topic: "results", Body: []byte("b")}}
+			for _, body := range []string{"a", "b"} {
+				job.Results = append(job.Results, &message.Message{Topic: "results", Body: []byte(body)})
+			}
 			return nil
 		})
 		waitfor.Receive(t, "the job", started)
@@ -366,8 +374,10 @@ func TestGroupAtASlaveTakesAndAcknowledges(t *testing.T) {
 		if string(b.Records()[0].Body()) != "job0" || time.Until(first.Until).Round(time.Minute) != time.Hour {
 			t.Errorf("the job is %q, and its receipt %+v: %v", b.Records()[0].Body(), first, err)
 		}
-		must(t, errors.Join(g.Forward(ctx, first, &message.Message{Topic: "next"}), g.Take(9, &b), g.Ack(ctx, b.Leases...)))
-		if err := g.Ack(ctx, first); !errors.Is(err, group.ErrStale) || len(b.Records()) != 2 || len(p.bodies("next")) != 1 {
+		must(t, errors.Join(g.Forward(ctx, first, &message.Message{Topic: "next"}), g.Take(9, &b)))
+		must(t, g.Ack(ctx, b.Leases...))
+		err = g.Ack(ctx, first)
+		if !errors.Is(err, group.ErrStale) || len(b.Records()) != 2 || len(p.bodies("next")) != 1 {
 			t.Errorf("the second batch has %d jobs, and an old receipt gives %v", len(b.Records()), err)
 		}
 		limited, cancel := context.WithTimeout(ctx, expiry)
@@ -382,7 +392,8 @@ func TestGroupAtASlaveTakesAndAcknowledges(t *testing.T) {
 }
 
 func TestJobsRunWhateverTheClockOfTheMaster(t *testing.T) {
-	bubble.Each(t, map[string]time.Duration{"ahead": time.Hour, "behind": -time.Hour}, func(t *testing.T, d time.Duration) {
+	leads := map[string]time.Duration{"ahead": time.Hour, "behind": -time.Hour}
+	bubble.Each(t, leads, func(t *testing.T, d time.Duration) {
 		p := newPeers(t, 1)[0]
 		p.options.Node.Store.Clock = func() time.Time { return time.Now().Add(d) }
 		p.open().send("job", 1)
@@ -425,7 +436,8 @@ func TestDeadLettersAreThoseInTheTopicOfTheirGroup(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		p := newPeers(t, 1)[0].open()
 		p.send("job", 1)
-		o := group.Options{Topics: []string{topic}, AckWait: time.Second, Backoff: []time.Duration{0}, DeadLetterTopic: "own"}
+		o := group.Options{Topics: []string{topic}, AckWait: time.Second, DeadLetterTopic: "own"}
+		o.Backoff = []time.Duration{0}
 		g, err := group.Open(p.openScheduler(), workers, o)
 		must(t, err)
 		var b group.Batch

@@ -83,8 +83,8 @@ func (n *Node) Append(ctx context.Context, m *message.Message) (warmlog.Appended
 // Sync waits until all changes so far are as safe as an append, and readers see them: see [warmlog.Store.Sync]. It
 // fails like [Node.Put] at a slave, and while slaves are missing.
 //
-// With [Options].Forward it works at any node. Readers there then see all that any node had acknowledged before the call,
-// unless the group is a static one that waits for no slave.
+// With [Options].Forward it works at any node. Readers there then see all that any node had acknowledged before the
+// call, unless the group is a static one that waits for no slave.
 //
 // It does not cover documents, which are not in the log: see [replication.Node.FlushDocuments]. For commits at a slave,
 // and for those that must survive a power cut in a Written store, use [Node.FlushOffsets].

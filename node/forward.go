@@ -19,8 +19,8 @@ import (
 // [Options].Forward. After any other error such a call has had no effect.
 //
 // It usually means that the context has ended, or that the node was closed, while the call was on its way. It is also
-// the error if the answer was lost, and the next master cannot find out from its log, because retention has deleted that
-// part or it is corrupt.
+// the error if the answer was lost, and the next master cannot find out from its log, because retention has deleted
+// that part or it is corrupt.
 var ErrUnknownOutcome = calls.ErrUnknownOutcome
 
 // startCalls makes the node take the calls of the others, which it does whether it forwards its own or not.

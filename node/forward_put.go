@@ -14,9 +14,9 @@ import (
 	"github.com/warmlog/warmlog/replication"
 )
 
-// The master appends for its own callers as a node without Options.Forward does, at no further cost. Only an append that
-// fails becomes a call. If it has written its records, these lack the name of that call, so the call says in which epoch
-// and up to which offset they were written.
+// The master appends for its own callers as a node without Options.Forward does, at no further cost. Only an append
+// that fails becomes a call. If it has written its records, these lack the name of that call, so the call says in which
+// epoch and up to which offset they were written.
 
 // putRequest is the request of calls.Put and calls.PutAgain.
 type putRequest struct {

@@ -21,8 +21,8 @@ type Options struct {
 	// fetches nothing, and no master fetches a backlog from a slave with it.
 	NoSlaveRead bool
 
-	// Forward lets any node take appends, trims, timers, changes of topics and the calls of workers. A slave passes them
-	// to the master instead of returning a [*NotMasterError]. Package cluster sets it.
+	// Forward lets any node take appends, trims, timers, changes of topics and the calls of workers. A slave passes
+	// them to the master instead of returning a [*NotMasterError]. Package cluster sets it.
 	//
 	// Each such call, also one at the master, waits through a fail-over and while slaves are missing, until its context
 	// ends. It takes effect exactly once, unless its error is [ErrUnknownOutcome]. The calls of [Node.Store] are not

@@ -8,8 +8,8 @@ import (
 )
 
 // Trim removes the messages of a queue below an offset at all nodes, and keeps its numbering. It returns once the
-// change is on disk and enough slaves have it. A slave returns a [*NotMasterError], unless it has [Options].Forward. See
-// [warmlog.Store.Trim].
+// change is on disk and enough slaves have it. A slave returns a [*NotMasterError], unless it has [Options].Forward.
+// See [warmlog.Store.Trim].
 func (n *Node) Trim(ctx context.Context, topic string, id int32, below int64) error {
 	if n.calls.Forwards {
 		return n.calls.Do(ctx, calls.Trim, &trimRequest{topic, id, below}, nil)

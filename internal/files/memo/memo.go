@@ -43,6 +43,6 @@ type Batch struct {
 	Missed bool
 }
 
-// SetRecords gives an empty *getmessage.Batch records that another node has read. Package getmessage sets it, because it
-// has no other way to keep the function out of its public API.
+// SetRecords gives an empty *getmessage.Batch records that another node has read. Package getmessage sets it, because
+// it has no other way to keep the function out of its public API.
 var SetRecords func(batch interface{ Records() []message.View }, records []message.View)

@@ -18,7 +18,8 @@ func (b *batch) Code(c *Codec) { Slice(c, (*[]*message.Message)(b), (*Codec).Mes
 var sample = batch{nil, {}, {
 	Topic: "t\xff", QueueID: 1, Body: []byte{0}, Headers: []message.Header{{Name: "h", Value: []byte("v")}}, Tags: "a",
 	Keys: "b", UniqueKey: "c", Properties: []message.Property{{Name: "p", Value: "q"}}, Flag: -2, SysFlag: 3,
-	BornTimestamp: 1 << 62, BornHost: netip.MustParseAddrPort("[::1]:5"), ReconsumeTimes: 6, PreparedTransactionOffset: -7,
+	BornTimestamp: 1 << 62, BornHost: netip.MustParseAddrPort("[::1]:5"), ReconsumeTimes: 6,
+	PreparedTransactionOffset: -7,
 }}
 
 func TestCodecKeepsEachFieldOfAMessage(t *testing.T) {
@@ -50,7 +51,8 @@ func TestFramesHaveAnySizeUpToTheirLimit(t *testing.T) {
 	}
 	in := newFrames(bytes.NewReader(append(stream, 0x7f, 0, 0, 0)), 6*bufferSize)
 	for _, size := range sizes {
-		if rest, err := in.next(new(callHead)); err != nil || bytes.Count(rest, []byte{7}) != size || len(rest) != size {
+		rest, err := in.next(new(callHead))
+		if err != nil || bytes.Count(rest, []byte{7}) != size || len(rest) != size {
 			t.Fatalf("the frame has %d bytes instead of %d: %v", len(rest), size, err)
 		}
 	}

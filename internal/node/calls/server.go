@@ -41,8 +41,8 @@ type Server struct {
 	sessions map[uint64]*connection // the last one of each, until it has ended; guarded by mu
 }
 
-// NewServer returns a server that handles only the kind Barrier. ready waits until the node accepts calls as the master.
-// prepare is called before each call, and may add its handler.
+// NewServer returns a server that handles only the kind Barrier. ready waits until the node accepts calls as the
+// master. prepare is called before each call, and may add its handler.
 func NewServer(store *warmlog.Store, ready func(context.Context) error, prepare func(Kind) error) *Server {
 	s := &Server{store: store, ready: ready, prepare: prepare, sessions: map[uint64]*connection{}}
 	s.handlers = map[Kind]handler{Barrier: {serve: func(ctx context.Context, _ *Call, _ []byte) (Value, error) {

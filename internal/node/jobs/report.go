@@ -13,8 +13,8 @@ import (
 
 // reports tells the master the outcomes of jobs. If that fails, a job returns when its receipt expires.
 //
-// Plain acknowledgements share their calls. Any other outcome has a call and a goroutine of its own. While the master is
-// away, both kinds wait up to a limit, and further ones keep their handlers.
+// Plain acknowledgements share their calls. Any other outcome has a call and a goroutine of its own. While the master
+// is away, both kinds wait up to a limit, and further ones keep their handlers.
 type reports struct {
 	acks      chan workqueue.Lease
 	slots     chan struct{} // has an element for each goroutine of the other outcomes
@@ -23,8 +23,8 @@ type reports struct {
 
 const (
 	maxUnreported = 1024
-	// ackers is the number of calls with acknowledgements that are in flight. With one, the next job of an ordered queue
-	// would wait for the sync of other queues.
+	// ackers is the number of calls with acknowledgements that are in flight. With one, the next job of an ordered
+	// queue would wait for the sync of other queues.
 	ackers = 4
 )
 

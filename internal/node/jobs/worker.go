@@ -103,7 +103,8 @@ func (w *Worker) Ack(ctx context.Context, leases ...workqueue.Lease) error {
 
 // Extend changes the invisible time of a message.
 func (w *Worker) Extend(ctx context.Context, l workqueue.Lease, d time.Duration) (workqueue.Lease, error) {
-	r, answer := &settlement{Group: w.Group, verdict: toExtend, leases: []workqueue.Lease{l}, duration: d}, &settlement{}
+	r := &settlement{Group: w.Group, verdict: toExtend, leases: []workqueue.Lease{l}, duration: d}
+	answer := &settlement{}
 	if err := w.Client.Do(ctx, calls.SettleJob, r, answer); err != nil || len(answer.leases) != 1 {
 		return l, err
 	}

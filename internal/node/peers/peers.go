@@ -35,7 +35,8 @@ type List struct {
 func Parse(self string, all []string, selfName, allName string) (List, error) {
 	l := List{Self: strings.TrimSpace(self)}
 	if !isAddress(l.Self) {
-		return l, fmt.Errorf("%s is %.100q, must be the HOST:PORT on which the other nodes reach this one", selfName, self)
+		const format = "%s is %.100q, must be the HOST:PORT on which the other nodes reach this one"
+		return l, fmt.Errorf(format, selfName, self)
 	}
 	for _, address := range all {
 		switch address = strings.TrimSpace(address); {

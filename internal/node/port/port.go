@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	// maxNewcomers limits the connections that have sent no byte yet. The oldest is closed for a new one, so that silent
-	// clients cannot keep nodes out.
+	// maxNewcomers limits the connections that have sent no byte yet. The oldest is closed for a new one, so that
+	// silent clients cannot keep nodes out.
 	maxNewcomers = 128
 	// firstByteTime is how long such a connection may take.
 	firstByteTime = 5 * time.Second

@@ -119,7 +119,9 @@ func (g *Group) DeadLetters(ctx context.Context, from int64, limit int) (letters
 	}
 	for v, err := range g.store.Messages(ctx, g.o.DeadLetterTopic, 0, from) {
 		switch {
-		case errors.Is(err, warmlog.ErrCorrupt), errors.Is(err, warmlog.ErrGone), errors.Is(err, warmlog.ErrUnknownQueue):
+		case errors.Is(err, warmlog.ErrCorrupt), errors.Is(err, warmlog.ErrGone): // the next letters follow
+		case errors.Is(err, warmlog.ErrUnknownQueue):
+			return nil, nil
 		case err != nil:
 			return nil, err
 		case !completed[v.QueueOffset()]:

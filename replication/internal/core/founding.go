@@ -34,8 +34,8 @@ func (c *Core) addPeers() {
 	}
 }
 
-// listedNodes returns the size of the group by Config.Peers. The first leader is the only member of its in-sync set, and
-// would otherwise acknowledge messages alone until the others have joined.
+// listedNodes returns the size of the group by Config.Peers. The first leader is the only member of its in-sync set,
+// and would otherwise acknowledge messages alone until the others have joined.
 func (c *Core) listedNodes() int {
 	nodes := 1
 	for _, address := range c.config.Peers {
