@@ -103,7 +103,7 @@ func (o *Options) resolve() (peers.List, node.Options, error) {
 	case size > 0 && size < minSecret:
 		err = fmt.Errorf("Options.Secret has %d bytes, must have at least %d", size, minSecret)
 	case r.Master != nil, r.Lease != nil, len(r.Replicas) > 0, r.Address != "" && r.Address != list.Self:
-		err = errors.New("Self and Peers replace the Master, Lease, Replicas and Address of Options.Node.Replication")
+		err = errors.New("Options.Self and Peers replace the Master, Lease, Replicas and Address of Node.Replication")
 	}
 	n.Forward, n.ClientAddress, n.Logger = true, cmp.Or(n.ClientAddress, list.Self), cmp.Or(o.Logger, n.Logger)
 	n.Replication.TLS = cmp.Or(o.TLS, r.TLS)

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"strings"
 
 	"github.com/warmlog/warmlog/internal/node/secret"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -86,7 +87,11 @@ func (n *Node) call(ctx context.Context, address string, why purpose, use parts.
 		if err := l.sendJSON(kindHello, h); err != nil {
 			return err
 		}
-		return l.converse(ctx, use)
+		err := l.converse(ctx, use)
+		if r, ok := errors.AsType[*refusal](err); ok && strings.HasPrefix(r.Reason, "unknown purpose") {
+			return fmt.Errorf("the node at %s runs a release that takes no calls: upgrade it", address)
+		}
+		return err
 	})
 }
 
