@@ -2,15 +2,16 @@
 
 package sim_test
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/warmlog/warmlog"
+)
 
 // These rules judge the forwarded calls of a round. The rule "once" of all topics covers a call that is stored twice.
 
 func (c *callers) checkCalls() {
-	stored := map[string]place{}
-	for _, m := range c.places() {
-		stored[m.id] = m.place
-	}
+	stored := c.placesByID()
 	for _, call := range c.calls {
 		switch {
 		case call.hasSucceeded():
@@ -19,6 +20,7 @@ func (c *callers) checkCalls() {
 			c.checkRefused(call, stored)
 		}
 	}
+	c.checkCommits(stored)
 	for _, series := range c.series {
 		c.checkOrder(series, stored)
 	}
@@ -26,6 +28,46 @@ func (c *callers) checkCalls() {
 		c.checkView(view)
 	}
 	c.calls, c.series, c.syncs = nil, nil, nil
+}
+
+func (t *topic) placesByID() map[string]place {
+	stored := map[string]place{}
+	for _, m := range t.places() {
+		stored[m.id] = m.place
+	}
+	return stored
+}
+
+// checkTimers checks that a timer has arrived if its call has succeeded, and not if that was refused.
+func (c *callers) checkTimers() {
+	master, stored := c.r.leader().now(), c.reminders.placesByID()
+	for _, call := range c.timerCalls {
+		switch {
+		case call.isRefused():
+			c.checkRefused(call, stored)
+		case call.hasSucceeded() && c.r.wasWeak(call.period):
+			c.r.judges("arrives", true)
+		case call.hasSucceeded():
+			c.reminders.awaited[call.ids[0]] = master
+		}
+	}
+	c.reminders.checkArrivals()
+	c.timerCalls = nil
+}
+
+// checkCommits checks that the log has only one of the calls that move a group from the same offset.
+func (c *callers) checkCommits(stored map[string]place) {
+	movers := map[warmlog.Commit]string{}
+	for _, call := range c.calls {
+		commit, id := call.options.Commit, call.ids[0]
+		if _, isStored := stored[id]; commit == nil || !isStored {
+			continue
+		}
+		if other, isMoved := movers[*commit]; c.r.judges("call-commits", false) && isMoved {
+			c.fail("call-commits", "%s and %s have both moved their group from %d", other, id, commit.From)
+		}
+		movers[*commit] = id
+	}
 }
 
 // isLost reports whether the group has lost the records of a call that has succeeded, and was allowed to.

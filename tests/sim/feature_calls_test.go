@@ -23,9 +23,12 @@ type callers struct {
 	calls  []*forwardedCall
 	series [][]*forwardedCall
 	syncs  []syncedView
+
+	reminders  *timers
+	timerCalls []*forwardedCall
 }
 
-// forwardedCall is a call of Append, Put or PutAsync at a node with Options.Forward.
+// forwardedCall is a call of Append, Put, PutAsync or Scheduler.At at a node with Options.Forward.
 type forwardedCall struct {
 	period  // it is open until the answer
 	p       *process
@@ -45,9 +48,9 @@ type syncedView struct {
 	ends         []int64
 }
 
-// callers adds clients that call any node.
-func (t *topic) callers() {
-	c := &callers{topic: t}
+// callers adds clients that call any node. Their timers are for another topic.
+func (t *topic) callers(reminders *topic) {
+	c := &callers{topic: t, reminders: &timers{topic: reminders, waiting: map[string]timer{}}}
 	for range 2 {
 		t.r.operation(2*time.Second, func() { c.atAnyNode(c.putOne) })
 	}
@@ -56,16 +59,19 @@ func (t *topic) callers() {
 		c.atAnyNode(c.putOne)
 		c.atAnyNode(c.syncAndLook)
 	})
+	t.r.operation(4*time.Second, func() { c.atAnyNode(c.remind) })
 	t.r.preludes = append(t.r.preludes, c.rush)
 	t.r.goal(goal{name: "answers", topic: t.name, needsSpace: true, check: c.areAnswered})
+	t.r.goal(goal{name: "delivers", topic: reminders.name, needsSpace: true, check: c.reminders.areDelivered})
 	t.r.rule(c.checkCalls)
+	t.r.rule(c.checkTimers)
 }
 
 // rush begins calls at all nodes, and returns while they are on their way. A call takes only milliseconds, so a fault
 // would otherwise rarely strike between its record and its answer.
 func (c *callers) rush() {
 	for _, m := range c.r.machines {
-		for _, step := range []func(context.Context, *process){c.putOne, c.putSeries} {
+		for _, step := range []func(context.Context, *process){c.putOne, c.putSeries, c.remind} {
 			c.r.busy++
 			go func() {
 				time.Sleep(rand.N(2 * latency))
@@ -109,6 +115,10 @@ func (c *callers) begin(p *process, queue int32, messages int) (*forwardedCall, 
 	case 1: // the master refuses it if this node is behind
 		end, _ := p.Store().QueueEnd(p.ctx, c.name, queue) // a new queue ends at 0
 		call.options.ExpectedEnd = &end
+	case 2: // the same holds here
+		const group = "movers"
+		from, _, _ := p.Offset(p.ctx, c.name, group, queue) // a new group is at 0
+		call.options.Commit = &warmlog.Commit{Topic: c.name, QueueID: queue, Group: group, From: from, To: from + 1}
 	}
 	c.calls = append(c.calls, call)
 	c.r.observe()
@@ -185,6 +195,23 @@ func (c *callers) putSeries(ctx context.Context, p *process) {
 	}
 	series = append(series, c.put(ctx, p, queue))
 	c.series = append(c.series, series)
+}
+
+// remind sets a timer that is due at once, whatever the clock of the master shows.
+func (c *callers) remind(ctx context.Context, p *process) {
+	m, id := c.reminders.message()
+	m.UniqueKey = ""
+	call := &forwardedCall{period: period{from: time.Now()}, p: p, ids: []string{id}}
+	c.timerCalls = append(c.timerCalls, call)
+	handle, err := p.scheduler.At(ctx, m, time.Unix(1, 0))
+	if p.isDead {
+		err = node.ErrUnknownOutcome
+	}
+	call.to, call.err = time.Now(), err
+	c.r.log("%s: the timer for %s returns %d, %v", p.name, id, handle, err)
+	if handle != 0 {
+		c.reminders.waiting[id] = timer{id: handle}
+	}
 }
 
 // syncAndLook calls Sync, and notes how far the readers of the node see the queues.

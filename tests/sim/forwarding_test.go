@@ -32,7 +32,7 @@ func (c config) withForwarding() config {
 func addForwarding(r *run) {
 	r.configure(func(_ *machine, o *node.Options) { o.Forward = true })
 	t := r.topic("calls", 2).watch()
-	t.callers()
+	t.callers(r.topic("reminders", 1).watch())
 	t.jobLoops(r.topic("products", 1).watch())
 }
 
