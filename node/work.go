@@ -26,8 +26,8 @@ type WorkOptions struct {
 	// the queue with [QueueOf]. A job that waits for its next attempt holds up its queue, until it becomes a dead
 	// letter.
 	//
-	// A job starts only once the slaves that an append needs have its receipt. The one exception is a slave whose disk
-	// is full, because the workers may have to free it. A fail-over in that time can repeat jobs out of their order.
+	// A job starts only once its receipt is as safe as an append. The one exception is a full disk at any node, because
+	// the workers may have to free it. A crash or a fail-over in that time can repeat jobs out of their order.
 	//
 	// A handler that ignores its context, or whose process stands still, can overlap the next attempt of its job.
 	Ordered bool

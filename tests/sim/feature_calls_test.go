@@ -116,6 +116,9 @@ func (c *callers) begin(p *process, queue int32, messages int) (*forwardedCall, 
 		end, _ := p.Store().QueueEnd(p.ctx, c.name, queue) // a new queue ends at 0
 		call.options.ExpectedEnd = &end
 	case 2: // the same holds here
+		if c.r.limits.isSet { // a group that lags would keep the log above its limit
+			break
+		}
 		const group = "movers"
 		from, _, _ := p.Offset(p.ctx, c.name, group, queue) // a new group is at 0
 		call.options.Commit = &warmlog.Commit{Topic: c.name, QueueID: queue, Group: group, From: from, To: from + 1}

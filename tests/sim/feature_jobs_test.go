@@ -30,10 +30,11 @@ type jobLoops struct {
 
 type jobStart struct {
 	placed
-	at time.Time
-	// mayBeUnconfirmed is set if the master may hand out ordered jobs without its slaves, which it does while the
-	// disk of one is full.
-	mayBeUnconfirmed bool
+	at     time.Time
+	master *process // nil if there is none
+	// isDiskFull is set if any disk is. The master may then hand out ordered jobs without its slaves, or keep their
+	// receipts in its memory.
+	isDiskFull bool
 }
 
 // jobLoops adds workers at all nodes, which store a result for most jobs.
@@ -69,8 +70,7 @@ func (l *jobLoops) handle(ctx context.Context, p *process, job *node.Job) error 
 		return errDown
 	}
 	m, now := placedOf(&job.View), time.Now()
-	mayBeUnconfirmed := !l.r.isLone() && l.r.hasFullDisk()
-	l.starts[m.queue] = append(l.starts[m.queue], jobStart{m, now, mayBeUnconfirmed})
+	l.starts[m.queue] = append(l.starts[m.queue], jobStart{m, now, l.r.leader(), l.r.hasFullDisk()})
 	l.got[m], l.gotAt[m.place] = now, now
 	l.checkHeaders(&job.View)
 	l.r.log("%s: %s starts %s at %v in attempt %d", p.name, l.group, m.id, m.place, job.Attempt)
@@ -110,8 +110,7 @@ func (l *jobLoops) checkOrder() {
 // receipts, or the clock of the master has ended that of the earlier job while it was on its way.
 func (l *jobLoops) mayGoBack(later, earlier jobStart) bool {
 	r, both := l.r, period{later.at.Add(-ackWait), earlier.at}
-	mayBeUnconfirmed := later.mayBeUnconfirmed || earlier.mayBeUnconfirmed
-	if mayBeUnconfirmed && r.wasForked(both) {
+	if (later.isDiskFull || earlier.isDiskFull) && (later.master != earlier.master || r.wasForked(both)) {
 		return true
 	}
 	return r.wasWeak(both) || r.mayShorten(period{earlier.at.Add(-ackWait), earlier.at})
