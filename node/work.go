@@ -92,7 +92,8 @@ var ErrGiveUp = jobs.ErrGiveUp
 // Work returns when all handlers have, with the error of ctx, an [ErrInvalid], or warmlog.ErrClosed. Let it return
 // before you close the node, or its jobs wait for WorkOptions.AckWait.
 //
-// The state of the group is that of package group, whose calls can list, move and delete it.
+// The state of the group is that of package group, whose calls can list, move and delete it. As there, the group skips
+// jobs that a limit or a trim has deleted, or that are corrupt. The master logs their number.
 func (n *Node) Work(ctx context.Context, o WorkOptions, handler func(context.Context, *Job) error) error {
 	if handler == nil {
 		return invalidError("the handler is nil")

@@ -88,6 +88,7 @@ func (n *Node) call(ctx context.Context, address string, why purpose, use parts.
 			return err
 		}
 		err := l.converse(ctx, use)
+		// Release 0.7 refuses the hello with this text, which would not tell an operator what to do.
 		if r, ok := errors.AsType[*refusal](err); ok && strings.HasPrefix(r.Reason, "unknown purpose") {
 			return fmt.Errorf("the node at %s runs a release that takes no calls: upgrade it", address)
 		}

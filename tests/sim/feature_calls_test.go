@@ -115,7 +115,7 @@ func (c *callers) begin(p *process, queue int32, messages int) (*forwardedCall, 
 	case 1: // the master refuses it if this node is behind
 		end, _ := p.Store().QueueEnd(p.ctx, c.name, queue) // a new queue ends at 0
 		call.options.ExpectedEnd = &end
-	case 2: // the same holds here
+	case 2: // the master refuses it if this node has an outdated offset
 		if c.r.limits.isSet { // a group that lags would keep the log above its limit
 			break
 		}
