@@ -153,8 +153,8 @@ type PutOptions struct {
 func (s *Store) Put(ctx context.Context, o PutOptions, ms ...*message.Message) ([]Appended, error) {
 	r := s.replicas.Load()
 	placed, err := s.put(ctx, putCall{PutOptions: o}, ms)
-	if o.ExpectedEnd != nil && errors.Is(err, ErrConflict) {
-		err = cmp.Or(r.ask()(ctx), err)
+	if err != nil && errors.Is(err, ErrConflict) {
+		err = cmp.Or(s.confirmConflict(r, err)(ctx), err)
 	}
 	return placed, err
 }
@@ -168,6 +168,8 @@ func (s *Store) Append(ctx context.Context, m *message.Message) (at Appended, er
 	if err = s.submit(ctx, b, StoreDefault, nil, m); err == nil {
 		b.place(0, &at)
 		at.Replicas, err = s.commitAll(ctx, b.end, b.replicas, StoreDefault)
+	} else if errors.Is(err, ErrConflict) {
+		err = cmp.Or(s.confirmConflict(b.replicas, err)(ctx), err)
 	}
 	return at, err
 }
@@ -196,8 +198,8 @@ func (s *Store) PutAsync(
 	if p.err = s.acks.AwaitRoom(ctx); p.err == nil {
 		p.placed, p.err = s.put(ctx, putCall{o, &p.ack}, ms)
 	}
-	if o.ExpectedEnd != nil && errors.Is(p.err, ErrConflict) {
-		p.awaitAnswers = r.ask()
+	if p.err != nil && errors.Is(p.err, ErrConflict) {
+		p.awaitAnswers = s.confirmConflict(r, p.err)
 	}
 	s.acks.Add(p.ack)
 	return p.err == nil || p.ack.End > 0
@@ -227,7 +229,7 @@ type pendingPut struct {
 	placed []Appended
 	err    error // before the wait
 	done   func([]Appended, error)
-	// awaitAnswers is set if err is a conflict: see [PutOptions].ExpectedEnd.
+	// awaitAnswers is set if err is a conflict: see confirmConflict.
 	awaitAnswers func(context.Context) error
 }
 

@@ -19,14 +19,16 @@ type appendBatch struct {
 	records []commitlog.Record
 	queues  []*consumequeue.Queue
 	// replicas have admitted the messages. nil: appends wait for no other store.
-	replicas *replicas
-	expected *generation.Expectation // nil: none
-	key      *batchKey               // nil: none
-	keys     dedup.Batch             // empty without deduplication
-	end      int64                   // physical offset that the append waits for, once it is written
-	isMarked bool                    // a record in buf names the call
-	buffered bool                    // acks writes the records, unless replicas wait for them
-	async    *acks.Ack               // of PutAsync, which waits for the batch; nil: the caller waits
+	replicas  *replicas
+	expected  *generation.Expectation // nil: none
+	key       *batchKey               // nil: none
+	keys      dedup.Batch             // empty without deduplication
+	end       int64                   // physical offset that the append waits for, once it is written
+	isMarked  bool                    // a record in buf names the call
+	hasTable  bool                    // a record in buf changes a table
+	buffered  bool                    // acks writes the records, unless replicas wait for them
+	async     *acks.Ack               // of PutAsync, which waits for the batch; nil: the caller waits
+	tablesErr error                   // why the tables have refused the batch
 	admission
 }
 
@@ -39,6 +41,7 @@ type admission struct {
 	inherited inheritedKeys    // of the results of that commit; nil until they have duplicates
 	term      int64            // in which that commit was checked
 	deleted   func([]Deletion) // if not nil, gets the tombstones of each deletion record, under the appender's lock
+	isDrop    bool             // the batch deletes the queue of a table
 	drains    bool             // see retryWithInput
 	ended     error            // of admitContext
 	refusal   error            // why the batch must write nothing, so that only duplicates succeed: see tryWrite
@@ -64,7 +67,7 @@ func (b *appendBatch) giveBack() {
 // dropRecords removes what an attempt to write has added.
 func (b *appendBatch) dropRecords() {
 	b.keys.Reset()
-	b.isMarked = false
+	b.isMarked, b.hasTable, b.tablesErr = false, false, nil
 	clear(b.records)
 	clear(b.queues)
 	b.buf, b.ends, b.records, b.queues, b.replicas = b.buf[:0], b.ends[:0], b.records[:0], b.queues[:0], nil

@@ -204,6 +204,7 @@ type submittedDeletion struct {
 func (x *submittedDeletion) append(ctx context.Context, ids []int32, with []*message.Message) (err error) {
 	s := x.s
 	a := admission{class: work.Class{Origin: s.originOfDeletion(x.what, ids)}, deleted: x.claim}
+	a.isDrop = consumequeue.IsTable(x.what.topic)
 	frees := a.class.Origin != work.Partial
 	a.class.ReplicasOptional = frees && s.hasFullSlave() // the slave cannot return before it has these records
 	batches := tombstone.Batches(x.what.topic, ids, s.SegmentSize())

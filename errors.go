@@ -60,7 +60,7 @@ var (
 	ErrInvalid = message.ErrInvalid
 
 	// ErrConflict: the queue does not end at PutOptions.ExpectedEnd, or a unique key is taken elsewhere. Nothing was
-	// written. The error is a [*ConflictError].
+	// written. The error is a [*ConflictError], or a *kv.ConflictError if a key of a table has another version.
 	ErrConflict = generation.ErrUnexpected
 
 	// ErrMoved: a consumer group is not at the offset that a commit expects. Nothing was written. The error is a

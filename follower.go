@@ -80,7 +80,9 @@ func (s *Store) tryAppendRaw(off int64, b []byte) error {
 	}
 	if end := s.appender.End(); end != before && end > off { // also a part, before an error
 		copied := b[:min(end-off, int64(len(b)))]
-		s.dispatch.ExpectDeletions(copied)
+		if s.dispatch.ExpectDeletions(copied) {
+			s.raiseFormat()
+		}
 		if s.window != nil {
 			now := s.Now().UnixMilli()
 			if wasEmpty && off > 0 {
@@ -109,7 +111,9 @@ func (s *Store) admitRaw(records []byte) error {
 	if s.health.Failure() != nil {
 		return err
 	}
-	ownQueues := []int32{0, work.SettingsQueue, work.OffsetQueue, work.DeletionQueue, work.ArchiveQueue}
+	ownQueues := []int32{
+		0, work.SettingsQueue, work.OffsetQueue, work.DeletionQueue, work.ArchiveQueue, work.TableQueue,
+	}
 	hasJournal := slices.ContainsFunc(ownQueues, func(id int32) bool { return s.queues.Get(JournalTopic, id) != nil })
 	if !hasJournal && !s.trims.IsUsed() && !trim.IsAmong(records) && s.work.LeadingWork(records) == 0 {
 		return err
@@ -397,6 +401,9 @@ func (s *Store) adoptNumbering(ctx context.Context, at int64, list []consumequeu
 	moved, err := s.dispatch.ContinueQueues(ctx, list)
 	if err != nil {
 		return s.explained(err)
+	}
+	if s.tables.IsUsed() {
+		s.raiseFormat()
 	}
 	if len(moved) > 0 || begin == end {
 		layout.RecordExpired(s.paths, begin) // or the journal and backups take the missing part for a loss

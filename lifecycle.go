@@ -33,6 +33,7 @@ func (s *Store) startLoops() {
 		s.done.Go(func() { s.checkpoints.SyncLoop(ctx) })
 		s.done.Go(func() { s.reserve.AdjustLoop(ctx) })
 		s.done.Go(func() { s.probeLoop(ctx) })
+		s.done.Go(func() { s.tendTables(ctx) })
 		s.done.Go(func() { s.backlog.Loop(ctx) })
 		s.done.Go(func() { s.health.MeasureLoop(ctx, s.retention.DiskLimits, s.retention.Wake) })
 		if s.recovered.End > 0 && (s.retention.Limits().DeletesAnything() || s.view.MayHaveRemoved()) {
@@ -44,7 +45,7 @@ func (s *Store) startLoops() {
 			}
 			s.retention.RetentionLoop(ctx)
 		})
-		writable := archiver.Parts{Retention: s.retention, Timeline: s.timeline, Repairer: s.repairer}
+		writable := archiver.Parts{Retention: s.retention, Timeline: s.timeline, Repairer: s.repairer, Tables: s.tables}
 		s.done.Go(func() { s.archiver.WriteLoop(ctx, writable) })
 	}
 	s.done.Go(func() { s.archiver.WatchLoop(ctx, s.retention.Wake) })

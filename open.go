@@ -173,6 +173,7 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 	s.offerParts()
 	if !s.readOnly {
 		s.openScrubber()
+		s.loadTables(ctx) // before the first append, which must leave their disk space
 		// The conditions must be right from the first question on.
 		_, _ = s.health.Measure(s.retention.DiskLimits) // MeasureLoop reports an error
 		s.probeSpace(ctx)
@@ -320,6 +321,7 @@ func (s *Store) openView() {
 		Queues: s.view, Fetched: s.fetched, Health: s.health, CheckRole: s.checkFetches, Get: s.Get,
 		Times: new(history.Times),
 	}
+	s.openTables()
 	s.archiver = s.newArchiver()
 	others.SetArchive(s.archiver)
 }
@@ -400,7 +402,7 @@ func (s *Store) inheritReserve() {
 		s.reserve.ChargeReplayed(s.recovered.End)
 		s.reserve.ChargeReplayedQueues(s.dispatch.DirtyQueues())
 	}
-	if s.queues.Get(JournalTopic, 0) == nil {
+	if s.queues.Get(JournalTopic, 0) == nil && !s.tables.IsUsed() {
 		s.appender.Headroom.Store(0)
 	}
 }
@@ -502,6 +504,7 @@ func (s *Store) openLedger() {
 	s.work = work.NewLedger(work.Options{
 		Paths: s.paths, Log: s.log, Appender: s.appender, Reserve: s.reserve, Queues: s.queues, Health: s.health,
 		Costs:      work.Costs{Record: int64(len(message.AppendRecord(nil, &empty, o.StoreHost, true)))},
+		Tables:     s.tables.Costs(),
 		Closed:     &s.closed,
 		HasGroups:  s.groups != nil,
 		Dispatched: s.dispatch.Offset,

@@ -89,7 +89,7 @@ func (s *Store) recoverLog(ctx context.Context, markers recovery.Markers) error 
 	}
 	findings, err := recovery.Inspect(p, recovery.Settings{
 		ReadOnly: o.ReadOnly, Slave: o.Role == getmessage.Slave, AcceptLoss: o.AcceptLoss, DropBehind: o.DropBehind,
-		CheckBytes: o.CheckBytes, SegmentSize: o.SegmentSize, Repairing: parts.SetupOf(o).Repairing,
+		CheckBytes: s.checkBytes(), SegmentSize: o.SegmentSize, Repairing: parts.SetupOf(o).Repairing,
 	}, markers)
 	if err != nil {
 		return err
@@ -207,6 +207,7 @@ func (s *Store) openScrubber() {
 // The repairer has renewed queues and index. All other such state of the store must be named here.
 func (s *Store) renewDerived(ctx context.Context, from, to int64) error {
 	s.states.Repaired(from, to)
+	s.tables.Repaired()
 	s.deletions.job.Request()
 	s.retention.Renew()
 	if s.window == nil {

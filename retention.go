@@ -317,7 +317,7 @@ func (s *Store) openRetention() error {
 	var err error
 	s.retention, err = retention.New(retention.Options{
 		Paths: s.paths, Log: s.log, Appender: s.appender, Dispatcher: s.dispatch, Checkpoints: s.checkpoints,
-		Health: s.health, Work: s.work, Reserve: s.reserve, Host: retentionHost{s}, Logger: o.Logger,
+		Health: s.health, Work: s.work, Tables: s.tables, Reserve: s.reserve, Host: retentionHost{s}, Logger: o.Logger,
 		Queues: s.view.Recorded(), Trims: s.trims, States: s.states, Archive: s.archiver,
 		Timeline: s.timeline, Records: s.bulkRecords(), Trimmer: retentionHost{s},
 		Progress: s.groups, NodeGroups: parts.SetupOf(o).NodeGroups, KeyWindow: o.Deduplication.Window,

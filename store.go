@@ -29,6 +29,7 @@ import (
 	"github.com/warmlog/warmlog/internal/store/history"
 	"github.com/warmlog/warmlog/internal/store/indexer"
 	"github.com/warmlog/warmlog/internal/store/keyindex"
+	"github.com/warmlog/warmlog/internal/store/keyvalue"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/record"
 	"github.com/warmlog/warmlog/internal/store/recovery"
@@ -46,9 +47,9 @@ import (
 )
 
 // A Store appends, pulls, reads and searches itself, in files that are named after these subjects. An append leads from
-// append.go to write.go. Both ask deduplication.go and commit.go, and pass the batch of batch.go. The other state of
-// a store belongs to packages in internal/store. These are the main ones, and none of them imports one that comes
-// later in the list:
+// append.go to write.go. Both ask deduplication.go, commit.go and tables.go, and pass the batch of batch.go. The other
+// state of a store belongs to packages in internal/store. These are the main ones, and none of them imports one that
+// comes later in the list:
 //
 //	health      the conditions, the failure of the store, and the measurement of disks
 //	segments    file operations on the log outside of appends
@@ -63,6 +64,7 @@ import (
 //	trim        the trim points of the queues
 //	sources     the archive and the nodes with older messages
 //	view        what readers see of a queue
+//	keyvalue    the tables of package kv
 //	history     the questions about older messages that a source has to answer
 //	age         how old a place in the log is, whatever the clock has done
 //	retention   the limits, the expiry of messages, and the deletion of segments
@@ -108,6 +110,7 @@ type Store struct {
 	states     *statelog.Log
 	trims      *trim.Table
 	view       *view.Queues
+	tables     *keyvalue.Tables
 	single     record.Source
 	threshold  *pagecache.Threshold
 	index      *keyindex.Index
@@ -441,7 +444,8 @@ func (s *Store) offerParts() {
 	s.fetched.SetSource(fetcher)
 	s.access = parts.NewAccess(parts.Parts{
 		Appends: s.inner(), Calls: s.inner(), Reads: s.inner(), Follower: s.inner(),
-		Paths: s.paths, Queues: s.view, States: s.states, Log: s.log, Appender: s.appender, Reader: s.reader,
+		Tables: s.tables,
+		Paths:  s.paths, Queues: s.view, States: s.states, Log: s.log, Appender: s.appender, Reader: s.reader,
 		Disk: s.cache.Disk(), Files: s.cache, Health: s.health, Repair: s.openRepairer(),
 		Retention: s.retention, Work: s.work, Reserve: s.reserve, Threshold: s.threshold,
 		Fetched: s.fetched, History: &s.history, Fetcher: fetcher, Archive: s.archiver, BacklogCache: s.backlog,

@@ -65,7 +65,7 @@ func (s *Store) trim(ctx context.Context, call work.Call, topic string, id int32
 	case s.Role() != getmessage.Master:
 		return parts.Of(s).RefuseAsSlave(fmt.Errorf("%w: only the master trims", ErrRole))
 	case trim.IsSystemTopic(topic):
-		return fmt.Errorf("%w: the topic is reserved for waiting work", ErrInvalid)
+		return fmt.Errorf("%w: the topic is reserved for waiting work or a table", ErrInvalid)
 	case below < 0:
 		return fmt.Errorf("%w: the offset is negative", ErrInvalid)
 	}

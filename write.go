@@ -42,6 +42,9 @@ func (s *Store) write(ctx context.Context, b *appendBatch, ms ...*message.Messag
 	if err != nil && b.class.Input != nil {
 		err = s.retryWithInput(ctx, b, ms, err)
 	}
+	if err != nil && b.class.Origin == work.New && lacksBytes(err) {
+		err = s.retryDeletes(ctx, b, ms, err)
+	}
 	if err != nil || b.keys.Duplicates > 0 {
 		s.dispatch.ForgetUnused(b.queues...)
 	}
@@ -55,22 +58,17 @@ func (s *Store) write(ctx context.Context, b *appendBatch, ms ...*message.Messag
 // retryWithInput repeats a refused write that lets its input go, if a full disk may wait for it. That is the disk of a
 // slave, or the store's own if the input keeps its oldest segment.
 func (s *Store) retryWithInput(ctx context.Context, b *appendBatch, ms []*message.Message, err error) error {
-	again := func() error {
-		s.dispatch.ForgetUnused(b.queues...)
-		b.dropRecords()
-		return s.tryWrite(ctx, b, ms)
-	}
 	// The slave returns only when it gets such a write, which still waits for it. One is enough. If the slave has no
 	// space for it, further ones would only lie before the trim that frees it.
 	r := b.replicas
 	passesSlave := errors.Is(err, parts.ErrFullSlave) && r.pastFullSlave.Load() <= s.log.Max()
 	if passesSlave {
 		b.class.ReplicasOptional = true
-		err = again()
+		err = s.tryAgain(ctx, b, ms)
 	}
 	if lacksBytes(err) && s.work.Drains(ctx, b.class.Input) {
 		b.drains = true
-		if err = again(); lacksBytes(err) {
+		if err = s.tryAgain(ctx, b, ms); lacksBytes(err) {
 			return s.work.ReportStall(b.class.Input, int64(len(b.buf)), err)
 		}
 	}
@@ -78,6 +76,13 @@ func (s *Store) retryWithInput(ctx context.Context, b *appendBatch, ms []*messag
 		r.pastFullSlave.Store(b.end)
 	}
 	return err
+}
+
+// tryAgain repeats a refused write, whose admission has changed.
+func (s *Store) tryAgain(ctx context.Context, b *appendBatch, ms []*message.Message) error {
+	s.dispatch.ForgetUnused(b.queues...)
+	b.dropRecords()
+	return s.tryWrite(ctx, b, ms)
 }
 
 // lacksBytes reports whether an append was refused for disk space other than inodes.
@@ -99,7 +104,8 @@ func isOfProducer(m *message.Message) bool {
 //  1. Admit: check that the store takes appends now, before any work is spent on the messages.
 //  2. Encode: check all messages, and then build the records, complete but for offsets, times and checksums.
 //  3. Place: ask for disk space, now that the size is known, and tie each record to its queue.
-//  4. Write: leave out duplicates. Under its lock, the appender assigns the offsets and copies the records.
+//  4. Write: leave out duplicates, and compare the versions of keys in tables. Under its lock, the appender assigns
+//     the offsets and copies the records.
 //  5. Conclude: report the result to the health monitor, and find the offset that the append must wait for.
 //
 // One rule spans the steps. A producer that repeats a stored batch must learn that it is stored, even on a full disk.
@@ -115,6 +121,11 @@ func (s *Store) tryWrite(ctx context.Context, b *appendBatch, ms []*message.Mess
 	now := s.options.millis()
 	if err := s.encodeRecords(ctx, b, ms, now); err != nil {
 		return err
+	}
+	if b.hasTable {
+		if err := s.prepareTables(ctx); err != nil {
+			return err
+		}
 	}
 	if err := s.placeRecords(ctx, b, ms); err != nil {
 		return err
@@ -258,6 +269,11 @@ func (s *Store) admitMessage(b *appendBatch, m *message.Message) error {
 	if m.Topic == JournalTopic && m.QueueID != work.BodyQueue && !b.submitted && m != b.commit {
 		return fmt.Errorf("%w: topic %s is reserved", ErrInvalid, JournalTopic)
 	}
+	if len(m.Properties) > 0 || consumequeue.IsTable(m.Topic) {
+		if err := b.admitChange(m); err != nil {
+			return err
+		}
+	}
 	if m.UniqueKey != "" && s.window == nil {
 		return fmt.Errorf("%w: UniqueKey needs Options.Deduplication", ErrInvalid)
 	}
@@ -381,20 +397,24 @@ func (s *Store) appendOffset(ctx context.Context, q *consumequeue.Queue) (int64,
 	return end, err
 }
 
-// heldReserve is the part of a segment that a delayed message or half message leaves for the records that accompany
-// its delivery, in bytes.
+// heldReserve is the part of a segment that a delayed message, a half message or a value of a table leaves for the
+// records that accompany its delivery or its copy, in bytes.
 const heldReserve = 1024
 
 // admitHeld returns an error if a new, encoded message waits for a delivery that would not fit into a segment.
 func (s *Store) admitHeld(b *appendBatch, ms []*message.Message) error {
 	limit := int(s.log.SegmentSize()) - heldReserve
-	if len(b.buf) <= limit || b.class.Origin != work.New {
+	if len(b.buf) <= limit || b.rule().IgnoresMaxBody {
 		return nil
 	}
 	from := 0
 	for i, end := range b.ends {
-		if end-from > limit && s.work.IsHeld(ms[i].Topic) {
+		switch topic := ms[i].Topic; {
+		case end-from <= limit:
+		case b.class.Origin == work.New && s.work.IsHeld(topic):
 			return fmt.Errorf("%w: a waiting record has %d bytes, segments allow %d", ErrInvalid, end-from, limit)
+		case consumequeue.IsTable(topic):
+			return fmt.Errorf("%w: the record of a value has %d bytes, segments allow %d", ErrInvalid, end-from, limit)
 		}
 		from = end
 	}
@@ -455,6 +475,9 @@ func (s *Store) writeRecords(ctx context.Context, b *appendBatch, ms []*message.
 	put := (*commitlog.Appender).Append
 	if b.buffered && !b.replicas.waits() { // else replicas could get the records only after the write of their batch
 		put = (*commitlog.Appender).Buffer
+	}
+	if b.hasTable || b.isDrop {
+		put = s.throughTables(b, put)
 	}
 	if b.refusal != nil { // a batch of duplicates still succeeds, because it needs no space
 		put = refusing(b.refusal)
@@ -525,6 +548,9 @@ func (s *Store) conclude(b *appendBatch, first *message.Message) error {
 
 // concludeFailure returns the error of a failed write, and reports it to the health monitor if it may affect others.
 func (s *Store) concludeFailure(b *appendBatch, first *message.Message, err error) error {
+	if b.tablesErr != nil { // the batch has not reached the appender
+		return err
+	}
 	if errors.Is(err, ErrConflict) {
 		return b.conflict(first)
 	}

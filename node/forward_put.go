@@ -97,6 +97,9 @@ func (n *Node) forwardPut(
 	if err == nil {
 		err = n.calls.Do(ctx, kind, r, &answer)
 	}
+	if changesTable(ms) {
+		n.changes.note(answer, err)
+	}
 	if err != nil && isWritten && (ctx.Err() != nil || errors.Is(err, warmlog.ErrClosed)) {
 		return placed, calls.Unknown(err)
 	}
@@ -108,7 +111,11 @@ func (n *Node) forwardAsync(
 	ctx context.Context, o warmlog.PutOptions, done func([]warmlog.Appended, error), ms []*message.Message,
 ) bool {
 	answer, r := new(places), &putRequest{options: o, messages: ms}
+	isChange := changesTable(ms)
 	return n.calls.Go(ctx, calls.Put, r, answer, calls.Validate(ms), func(err error) {
+		if isChange {
+			n.changes.note(*answer, err)
+		}
 		if done != nil {
 			done(*answer, err)
 		}

@@ -33,6 +33,7 @@ type Node struct {
 	resets  wake.Point // wakes the long polls of groups that were reset
 	workers workgroups.Lister
 	calls   *calls.Node
+	changes ownChanges
 	standby standby
 	remover remover
 

@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/node/calls"
 	"github.com/warmlog/warmlog/internal/node/catalog"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -239,6 +240,9 @@ func (n *Node) DeleteTopic(ctx context.Context, topic string) error {
 		return err
 	}
 	if n.calls.Forwards {
+		if consumequeue.IsTable(topic) {
+			defer n.changes.raise(unknownEnd)
+		}
 		return n.forwardAndShow(ctx, calls.DeleteTopic, new(name(topic)))
 	}
 	return n.deleteTopic(ctx, work.Call{}, topic)

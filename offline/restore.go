@@ -38,6 +38,7 @@ type Restored struct {
 	Queues   int   `json:"queues"`
 	Messages int64 `json:"messages"` // between the bounds of the queues, unless their objects are missing
 	Offsets  int   `json:"offsets"`  // of a consumer group in a queue
+	Keys     int64 `json:"keys"`     // in the tables of package kv
 	// Lacks describes what the lost store had, or may have had, and this one has not. Each item is one line.
 	Lacks []string `json:"lacks"`
 	// Written is the time of the restored state, in ms since 1970.
@@ -48,14 +49,16 @@ type Restored struct {
 
 // RestoreArchive makes a store from an archive, after the loss of all nodes. Open it as a master with the same bucket
 // in Options.Archive. It then serves the archived messages at their offsets, and its queues continue after them. It has
-// the topics, groups and offsets that the master has uploaded last. An offset beyond the end of its queue moves to that
-// end. Give the other nodes of the group empty directories.
+// the topics, groups and offsets that the master has uploaded last, and the tables of package kv as they were at the
+// end of the archived log. An offset beyond the end of its queue moves to that end. Give the other nodes of the group
+// empty directories.
 //
 // The store is a copy, which writes a branch of its own, so it may run beside its original. If it replaces that for
 // good, call [warmlog.Store.TakeOverArchive]. After a rehearsal, call [DropBranch].
 //
-// RestoreArchive lists the objects, but reads no messages, and changes nothing in the bucket. The directory must be new
-// or empty. After a crash or an error it is empty, or Open refuses it, and another call begins again.
+// RestoreArchive lists the objects, reads only the values of tables, and changes nothing in the bucket. The directory
+// must be new or empty.
+// After a crash or an error it is empty, or Open refuses it, and another call begins again.
 func RestoreArchive(ctx context.Context, bucket archive.Bucket, dir string, o RestoreOptions) (*Restored, error) {
 	r, err := restore(ctx, bucket, layout.Store(dir), o)
 	if err != nil {
@@ -93,7 +96,8 @@ func restore(ctx context.Context, bucket archive.Bucket, paths layout.Store, o R
 		if err := archiver.CheckPlace(string(work)); err != nil {
 			return err
 		}
-		if err := continueLog(ctx, work, head.Root, origin, o); err != nil {
+		values := func(store *warmlog.Store) error { return r.restoreValues(ctx, store, client, head.Root) }
+		if err := continueLog(ctx, work, head.Root, origin, o, values); err != nil {
 			return err
 		}
 		return writeTables(work, tables)
@@ -161,12 +165,13 @@ func describeRestore(head archived.Published, others []archived.Published) *Rest
 	return r
 }
 
-// continueLog creates a store whose empty log begins with the first segment after an archive.
+// continueLog creates a store whose empty log begins with the first segment after an archive, and then calls fill.
 func continueLog(
 	ctx context.Context, paths layout.Store, root *archived.Root, origin archived.Origin, o RestoreOptions,
+	fill func(*warmlog.Store) error,
 ) (err error) {
 	store, err := warmlog.OpenContext(ctx, string(paths), warmlog.Options{
-		Role: getmessage.Slave, SegmentSize: root.SegmentSize, QueueFileSize: o.QueueFileSize,
+		Role: getmessage.Slave, SegmentSize: root.SegmentSize, QueueFileSize: o.QueueFileSize, PauseRetention: true,
 	})
 	if err != nil {
 		return err
@@ -186,5 +191,8 @@ func continueLog(
 	if err := parts.Of(store).Archive.Join(origin); err != nil {
 		return err
 	}
-	return parts.Of(store).Archive.Adopt(head, 0)
+	if err := parts.Of(store).Archive.Adopt(head, 0); err != nil {
+		return err
+	}
+	return fill(store)
 }

@@ -46,7 +46,9 @@ type master struct {
 	slaves []core.Slave     // a buffer of count; guarded by mu
 	// departures has the end of the last connection on which a slave has followed, by name. It is guarded by mu.
 	departures map[string]departure
-	departed   wake.Point // for a new one
+	// hasTables is set once admitTables has succeeded. It is guarded by mu.
+	hasTables bool
+	departed  wake.Point // for a new one
 	// joined has the values of peers after the last join, so that appends need no lock. It is stored with mu held.
 	joined atomic.Pointer[[]*peer]
 
@@ -98,6 +100,8 @@ func (t tenure) NeedsReplicas() bool { return t.m.confirmed.Load() <= t.m.n.log.
 func (t tenure) Commits() bool { return t.m.n.log.Flushed }
 
 func (t tenure) BeginCommit() { signal(t.m.due) }
+
+func (t tenure) AdmitTables() error { return t.m.admitTables() }
 
 func (t tenure) AskReplicas() func(context.Context) error { return t.m.ask(t.ws) }
 
@@ -348,6 +352,10 @@ func (m *master) waitsFor(p *peer, written int64) bool {
 // join registers the connection of a slave. It replaces an older one.
 func (m *master) join(p *peer) error {
 	m.mu.Lock()
+	if m.hasTables && p.isOfLastRelease() { // the first table has come since the check of its hello
+		m.mu.Unlock()
+		return errNoTables
+	}
 	for _, other := range m.peers {
 		if m.n.o.Lease != nil && p.id != "" && other.id == p.id && other.name != p.name && !other.gone.Load() {
 			m.mu.Unlock()

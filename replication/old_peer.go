@@ -1,8 +1,10 @@
 package replication
 
 import (
+	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -81,4 +83,35 @@ func (p *oldPeers) has(name string) bool {
 	defer p.mu.Unlock()
 	at, ok := p.seen[name]
 	return ok && time.Since(at) < oldPeerMemory
+}
+
+// errNoTables is the refusal of a node of release 0.7, whose retention would delete the values of tables.
+var errNoTables = errors.New("the log has tables, which release 0.7 would delete: upgrade the node that runs it")
+
+// isOfLastRelease reports whether a slave runs release 0.7.
+func (p *peer) isOfLastRelease() bool {
+	return p.protocol == Warmlog && core.Majority(p.majority.Load()) == core.Unaware
+}
+
+// admitTables implements parts.Master.AdmitTables. It knows the release of the slaves that have connected to this
+// master. Any other one that runs release 0.7 is refused when it returns, before it gets a record.
+func (m *master) admitTables() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	isOld := map[string]bool{}
+	for name, last := range m.departures {
+		isOld[name] = last.isOfLastRelease && clock()-last.at < int64(core.ForgetAfter)
+	}
+	for name, p := range m.peers {
+		if !p.gone.Load() {
+			isOld[name] = p.isOfLastRelease()
+		}
+	}
+	maps.DeleteFunc(isOld, func(_ string, is bool) bool { return !is })
+	if len(isOld) > 0 {
+		const format = "the nodes %q run release 0.7, which would delete tables: upgrade or remove them first"
+		return fmt.Errorf(format, slices.Sorted(maps.Keys(isOld)))
+	}
+	m.hasTables = true
+	return nil
 }

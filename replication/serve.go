@@ -145,6 +145,9 @@ func (n *Node) check(h *hello) error {
 	if err := cmp.Or(n.oldPeers.check(h.Name, h.KnowsArchives), n.state.get().Admit(h.majority())); err != nil {
 		return err // before its report, with which a promotion would depose this master
 	}
+	if h.majority() == core.Unaware && n.log.HasTables() {
+		return errNoTables
+	}
 	switch {
 	case h.Purpose != toFollow && h.Purpose != toComplete:
 		return fmt.Errorf("unknown purpose %q", h.Purpose)

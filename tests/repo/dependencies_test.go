@@ -46,7 +46,8 @@ func TestProgramLinksOnlyTheLeaseThatItImports(t *testing.T) {
 func TestStoreLinksOnlySmallModules(t *testing.T) {
 	allowed := []string{
 		module, "github.com/cespare/xxhash/v2", "github.com/edsrzf/mmap-go", "github.com/klauspost/compress",
-		"github.com/pierrec/lz4/v4", "golang.org/x/sync", "golang.org/x/sys", "golang.org/x/text", "golang.org/x/time",
+		"github.com/pierrec/lz4/v4", "github.com/tidwall/btree", "golang.org/x/sync", "golang.org/x/sys",
+		"golang.org/x/text", "golang.org/x/time",
 	}
 	linked := dependencies(t, modules, ".")
 	added := slices.DeleteFunc(linked, func(m string) bool { return slices.Contains(allowed, m) })

@@ -42,7 +42,7 @@ var folders = map[floor][]string{
 		"internal/files", "archive", "commitlog", "consumequeue", "getmessage", "message", "pagecache", "progress",
 	},
 	store:    {"internal/store", ".", "offline"},
-	node:     {"internal/node", "node", "replication", "routing", "schedule", "group", "metrics", "cluster"},
+	node:     {"internal/node", "node", "replication", "routing", "schedule", "group", "kv", "metrics", "cluster"},
 	broker:   {"internal/broker", "broker"},
 	programs: {"cmd", "examples", "warmlogtest", "watermill"},
 	tests:    {"internal/testing", "tests", "bench", "fuzz"},

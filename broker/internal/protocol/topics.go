@@ -5,6 +5,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/broker/takeover"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -46,7 +47,7 @@ func IsInternalTopic(topic string) bool {
 		"SELF_TEST_TOPIC", "OFFSET_MOVED_EVENT":
 		return true
 	}
-	return strings.HasPrefix(topic, takeover.RevivePrefix)
+	return strings.HasPrefix(topic, takeover.RevivePrefix) || consumequeue.IsTable(topic)
 }
 
 // IsSystemTopic reports whether clients must not change or delete a topic. Source: TopicValidator.

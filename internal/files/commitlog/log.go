@@ -293,8 +293,16 @@ func (l *Log) Corruption(off int64, err error) *message.CorruptionError {
 // It checks the structure of the record and its physical offset, but no checksums. The error is [ErrGone],
 // [ErrBeyond], a *[message.CorruptionError], or that of the system call.
 func (l *Log) ReadRecord(off int64, size int32, buf []byte) (message.View, []byte, error) {
-	const guess = 4096                     // most records are smaller
-	mode := l.unlessFresh(off, dropBehind) // not paced: dispatch or an append may wait for the record
+	return l.readRecord(off, size, buf, l.unlessFresh(off, dropBehind)) // not paced: dispatch or an append may wait
+}
+
+// ReadCached is [Log.ReadRecord] that leaves the record in the page cache.
+func (l *Log) ReadCached(off int64, size int32, buf []byte) (message.View, []byte, error) {
+	return l.readRecord(off, size, buf, plain)
+}
+
+func (l *Log) readRecord(off int64, size int32, buf []byte, mode readMode) (message.View, []byte, error) {
+	const guess = 4096 // most records are smaller
 	first := size
 	if size <= 0 || size > maxBlock { // the size comes from a queue, which may be corrupt
 		first = guess

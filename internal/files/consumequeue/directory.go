@@ -28,6 +28,14 @@ type Deletion struct {
 	Position int64  `json:"position"`
 }
 
+// TablePrefix begins the topic of each table of package kv. The rest is the name of the table.
+const TablePrefix = "rmq_sys_KV_"
+
+// IsTable reports whether a topic is that of a table.
+func IsTable[T string | []byte](topic T) bool {
+	return len(topic) > len(TablePrefix) && string(topic[:len(TablePrefix)]) == TablePrefix
+}
+
 // Valid reports whether a queue can have a name. The topic must be a valid name of a directory, but that in a
 // corrupt record can be any bytes.
 func Valid(topic []byte, id int32) bool {

@@ -67,5 +67,14 @@ func (e Entry) Lost() Entry {
 	return e
 }
 
+// lostWithTag is Lost that keeps the tag code in the lower 32 bits.
+func (e Entry) lostWithTag() Entry {
+	e.TagCode = lostTag | int64(uint32(e.KnownTag()))
+	return e
+}
+
+// KnownTag returns the tag code of a message that is not delayed, or 0 if that was lost with the message.
+func (e Entry) KnownTag() int32 { return int32(e.TagCode) }
+
 // IsLost reports whether the message is lost.
-func (e Entry) IsLost() bool { return e.TagCode == lostTag }
+func (e Entry) IsLost() bool { return e.TagCode>>32 == lostTag>>32 }

@@ -260,14 +260,17 @@ func (b *builder) addLost(to int64, next Entry) error {
 		if !e.Real() { // recovery did not count it
 			e = b.files.at(off)
 		}
-		switch {
-		case e.Real() && e.Offset >= b.last.End() && e.End() <= next.Offset: // it refers to the corrupt record
+		switch isOfRecord := e.Real() && e.Offset >= b.last.End() && e.End() <= next.Offset; {
+		case isOfRecord && IsTable(b.q.topic): // the tag may be all that still tells which key the record has changed
+			e = e.lostWithTag()
+		case isOfRecord:
+			e = e.Lost()
 		case b.last != Entry{}: // a RocketMQ broker delivers this message twice, instead of garbage
-			e = b.last
+			e = b.last.Lost()
 		default:
-			e = next
+			e = next.Lost()
 		}
-		if err := b.add(e.Lost()); err != nil {
+		if err := b.add(e); err != nil {
 			return err
 		}
 	}

@@ -52,8 +52,10 @@ type State struct {
 	// RocketMQ broker has written to the store since, and the state is invalid.
 	Checkpoint uint64
 	Fall       TimeFall
-	// Archived is set if the log may have an archive. The store then has format 3.
+	// Archived is set if the log may have an archive. The store then has format 3 at least.
 	Archived bool
+	// HasTables is set if the log may have tables. The store then has format 4.
+	HasTables bool
 	// Inherited is the last value of Durable in a state without the part "warmold1", or 0. Retention deletes less of
 	// the log below it, because an upgrade must delete nothing: see spared.go in package retention.
 	Inherited int64
@@ -77,7 +79,7 @@ type TimeFall struct {
 //	40  8  truncate to
 //	48  8  digest of the checkpoint
 //	56  1  mode
-//	57  1  flags: 1 truncating, 2 sync failed, 4 keyless, 8 starting over, 16 adopting
+//	57  1  flags: 1 truncating, 2 sync failed, 4 keyless, 8 starting over, 16 adopting, 32 archived (format 4)
 //	58  6  0
 //	64  8  highest store time before a decrease
 //	72  8  largest decrease of store times
@@ -101,11 +103,13 @@ type TimeFall struct {
 //
 // All integers are big endian. The digit in "warmlog2" is the format of the whole store. A release that stores anything
 // which earlier ones would misread raises it in both slots first, so that they refuse the store. Format 3 has the same
-// fields. It keeps releases without archives from deleting segments before their upload.
+// fields. It keeps releases without archives from deleting segments before their upload. Format 4 keeps releases
+// without tables from deleting their values.
 const (
 	sector         = 512
 	stateMagic     = "warmlog2"
 	archivedMagic  = "warmlog3"
+	tablesMagic    = "warmlog4"
 	watermarkMagic = "warmsee1"
 	inheritedMagic = "warmold1"
 	inheritedAt    = derivedHashAt + 8
@@ -123,13 +127,19 @@ func fields(b []byte, magic string, n int) []byte {
 
 // flags returns the fields that are stored as bits, from the lowest one on.
 func (s *State) flags() []*bool {
-	return []*bool{&s.Truncating, &s.SyncFailed, &s.Keyless, &s.StartingOver, &s.Adopting}
+	all := []*bool{&s.Truncating, &s.SyncFailed, &s.Keyless, &s.StartingOver, &s.Adopting}
+	if s.HasTables { // the format no longer tells
+		all = append(all, &s.Archived)
+	}
+	return all
 }
 
 func (s State) encode(seq uint64) []byte {
 	be := binary.BigEndian
 	b := append(make([]byte, 0, sector), stateMagic...)
-	if s.Archived {
+	if s.HasTables {
+		copy(b, tablesMagic)
+	} else if s.Archived {
 		copy(b, archivedMagic)
 	}
 	b = be.AppendUint64(b, seq)
@@ -153,8 +163,10 @@ func (s State) encode(seq uint64) []byte {
 
 // magicOf returns the magic number that a slot must have, unless it has format 1.
 func magicOf(slot []byte) string {
-	if bytes.HasPrefix(slot, []byte(archivedMagic)) {
-		return archivedMagic
+	for _, magic := range [...]string{tablesMagic, archivedMagic} {
+		if bytes.HasPrefix(slot, []byte(magic)) {
+			return magic
+		}
 	}
 	return stateMagic
 }
@@ -167,7 +179,8 @@ func decodeState(b []byte) (s State, seq uint64) {
 	}
 	at := func(i int) int64 { return int64(binary.BigEndian.Uint64(f[i:])) }
 	s = State{Durable: at(8), Dispatched: at(16), Indexed: at(24), TruncateTo: at(32), Checkpoint: uint64(at(40)),
-		Mode: Mode(f[48]), Fall: TimeFall{at(56), at(64), at(72)}, Archived: magicOf(b) == archivedMagic}
+		Mode: Mode(f[48]), Fall: TimeFall{at(56), at(64), at(72)}, Archived: magicOf(b) == archivedMagic,
+		HasTables: magicOf(b) == tablesMagic}
 	for i, on := range s.flags() {
 		*on = f[49]&(1<<i) != 0
 	}
@@ -348,15 +361,22 @@ func (f *StateFile) UpdateAll(change func(*State, *Derived)) error {
 	return err
 }
 
-// SetArchived gives both slots format 3, so that the format outlasts the corruption of either.
-func (f *StateFile) SetArchived() error {
+// SetArchived sets [State.Archived].
+func (f *StateFile) SetArchived() error { return f.raiseFormat(func(st *State) { st.Archived = true }) }
+
+// SetHasTables sets [State.HasTables].
+func (f *StateFile) SetHasTables() error {
+	return f.raiseFormat(func(st *State) { st.HasTables = true })
+}
+
+// raiseFormat changes both slots, so that the format outlasts the corruption of either.
+func (f *StateFile) raiseFormat(change func(*State)) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	next := f.last
-	if next.Archived {
+	if change(&next); next == f.last {
 		return nil
 	}
-	next.Archived = true
 	if err := f.write(next); err != nil {
 		return err
 	}

@@ -78,13 +78,13 @@ func checkSlots(path string, slots [2][]byte) error {
 	const at = len(stateMagic) - 1 // of the digit
 	for i, slot := range slots {
 		digit := slot[at]
-		if !bytes.HasPrefix(slot, []byte(stateMagic[:at])) || digit <= archivedMagic[at] || digit > '9' {
+		if !bytes.HasPrefix(slot, []byte(stateMagic[:at])) || digit <= tablesMagic[at] || digit > '9' {
 			continue
 		}
 		fits := func(magic string) bool { return validSlot(slices.Concat([]byte(magic), slot[len(magic):])) }
-		flipped := fits(archivedMagic) || fits(stateMagic) || fits(format1Magic)
+		flipped := fits(tablesMagic) || fits(archivedMagic) || fits(stateMagic) || fits(format1Magic)
 		if !flipped || !validSlot(slots[1-i]) {
-			return &NewerError{Name: path, Version: int(digit - '0'), Known: int(archivedMagic[at] - '0')}
+			return &NewerError{Name: path, Version: int(digit - '0'), Known: int(tablesMagic[at] - '0')}
 		}
 	}
 	return nil

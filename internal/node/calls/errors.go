@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/keyvalue"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -33,7 +34,7 @@ var carried = map[string]error{
 	"invalid": warmlog.ErrInvalid, "no-space": warmlog.ErrNoSpace, "busy": warmlog.ErrBusy, "gone": warmlog.ErrGone,
 	"corrupt": warmlog.ErrCorrupt, "limit": warmlog.ErrLimit, "unknown-queue": warmlog.ErrUnknownQueue,
 	"moved": warmlog.ErrMoved, "too-few": replication.ErrTooFew, "unknown-outcome": ErrUnknownOutcome,
-	"deadline": context.DeadlineExceeded,
+	"deadline": context.DeadlineExceeded, "unsupported": warmlog.ErrUnsupported, "tables-full": keyvalue.ErrFull,
 }
 
 // Carry adds such an error, and returns it. Call it only in the declaration of a package's variable.
@@ -48,6 +49,7 @@ type remoteError struct {
 	causes   []string // keys of carried
 	conflict *warmlog.ConflictError
 	moved    *warmlog.MovedError
+	key      *keyvalue.ConflictError
 }
 
 func remoteErrorOf(err error) *remoteError {
@@ -59,6 +61,7 @@ func remoteErrorOf(err error) *remoteError {
 	}
 	e.conflict, _ = errors.AsType[*warmlog.ConflictError](err)
 	e.moved, _ = errors.AsType[*warmlog.MovedError](err)
+	e.key, _ = errors.AsType[*keyvalue.ConflictError](err)
 	return e
 }
 
@@ -70,6 +73,9 @@ func (e *remoteError) Unwrap() (all []error) {
 	}
 	if e.moved != nil {
 		all = append(all, e.moved)
+	}
+	if e.key != nil {
+		all = append(all, e.key)
 	}
 	for _, name := range e.causes {
 		if cause := carried[name]; cause != nil {
@@ -94,6 +100,12 @@ func (e *remoteError) Code(c *Codec) {
 		Int(c, &e.QueueID)
 		c.String(&e.Group)
 		Int(c, &e.Offset)
+	})
+	Optional(c, &e.key, func(c *Codec, e *keyvalue.ConflictError) {
+		c.String(&e.Table)
+		c.String(&e.Key)
+		Int(c, &e.Expected)
+		Int(c, &e.Current)
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/files/archived"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/retention"
 )
@@ -34,6 +35,9 @@ func (w *writer) expire(ctx context.Context, d *archived.Draft, e *expiry) error
 	byTopic := map[archived.Name]archived.Removal{}
 	var byArchive []archived.Name
 	for name := range d.Queues {
+		if consumequeue.IsTable(name.Topic) { // only their keep point removes values: see applyRemovals
+			continue
+		}
 		age := e.ages.Of(name.Topic)
 		if _, isKnown := e.points[age]; !isKnown && age > 0 {
 			point, err := d.OlderThan(ctx, e.ages.Now-age.Milliseconds(), w.options.Log.Min())

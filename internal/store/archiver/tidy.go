@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/files/archived"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
+	"github.com/warmlog/warmlog/internal/store/work"
 )
 
 // tidy applies the removals and the ages to a draft, and takes the removed messages out of its objects.
@@ -55,13 +57,21 @@ func (w *writer) applyLimits(ctx context.Context, d *archived.Draft) (_ *expiry,
 	return e, nil
 }
 
-// applyRemovals applies the confirmed trims and deletions to a draft.
+// applyRemovals applies the confirmed trims and deletions to a draft. It trims the tables at the keep point of the
+// archived log, and not at the present one, whose copies the draft may lack.
 func (w *writer) applyRemovals(ctx context.Context, d *archived.Draft) error {
+	keepPoint, err := w.Tables.KeepPoint(ctx, d.End)
+	if err != nil {
+		return err
+	}
 	all := map[archived.Name]archived.Removal{}
 	for name := range d.Queues {
 		m, err := w.removalOf(ctx, name)
 		if err != nil {
 			return err
+		}
+		if consumequeue.IsTable(name.Topic) && keepPoint != work.Nothing {
+			m.Trimmed = max(m.Trimmed, keepPoint)
 		}
 		if _, isExact := d.Shown(name, m); !isExact {
 			m = w.withFirst(ctx, name, m)

@@ -174,9 +174,9 @@ func (w *writer) mendOne(ctx context.Context, d *archived.Draft, l archived.Lack
 	return d.Mend(ctx, l, patch)
 }
 
-// queues yields those that are archived. Waiting work stays in the log.
+// queues yields those that are archived.
 func (w *writer) queues(yield func(view.Queue) bool) {
-	w.options.Queues.Each(func(q view.Queue) bool { return trim.IsSystemTopic(q.Topic()) || yield(q) })
+	w.options.Queues.Each(func(q view.Queue) bool { return !trim.IsArchivedTopic(q.Topic()) || yield(q) })
 }
 
 // numberAt is view.Queue.NumberAt for a queue whose files may not have been read yet.
@@ -237,7 +237,7 @@ func (w *writer) scan(ctx context.Context, d *archived.Draft, to int64) (isRegul
 	b.To, isRegular = to, true
 	each := func(v *message.View, physical int64) (err error) {
 		for place := range v.Places() {
-			if trim.IsSystemTopic(string(place.Topic)) {
+			if !trim.IsArchivedTopic(string(place.Topic)) {
 				continue
 			}
 			q := queues[archived.Name{Topic: string(place.Topic), ID: place.QueueID}]

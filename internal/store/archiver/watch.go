@@ -98,7 +98,7 @@ func (a *Archiver) findOldest(ctx context.Context, end int64) {
 	}
 	if to := o.Log.Max(); w.found.IsZero() && w.physical < to {
 		err := o.Records.Read(ctx, w.physical, to, func(v *message.View, physical int64) error {
-			if !v.Queued() || trim.IsSystemTopic(string(v.Topic())) {
+			if !v.Queued() || !trim.IsArchivedTopic(string(v.Topic())) {
 				return nil
 			}
 			w.physical, w.stored, w.found = physical, v.StoreTimestamp(), time.Now()

@@ -18,6 +18,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/archived"
 	"github.com/warmlog/warmlog/internal/store/age"
 	"github.com/warmlog/warmlog/internal/store/health"
+	"github.com/warmlog/warmlog/internal/store/keyvalue"
 	"github.com/warmlog/warmlog/internal/store/repair"
 	"github.com/warmlog/warmlog/internal/store/retention"
 	"github.com/warmlog/warmlog/internal/store/work"
@@ -28,6 +29,7 @@ type Parts struct {
 	Retention *retention.Manager
 	Timeline  *age.Timeline
 	Repairer  *repair.Repairer
+	Tables    *keyvalue.Tables
 }
 
 // Removals and ages are applied after tidyChecks intervals of retention. Each change costs a root.

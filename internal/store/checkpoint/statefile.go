@@ -104,6 +104,14 @@ func (f *StateFile) SetArchived() error {
 	return f.reserve.Spend(f.file.SetArchived)
 }
 
+// SetHasTables records that the log may have tables.
+func (f *StateFile) SetHasTables() error {
+	if f.Last().HasTables {
+		return nil
+	}
+	return f.reserve.Spend(f.file.SetHasTables)
+}
+
 // MarkSyncFailed records a failed sync of the log: the next Open must rewrite its end.
 func (f *StateFile) MarkSyncFailed() error {
 	return f.update(func(st *layout.State) { st.SyncFailed = true })
@@ -163,5 +171,7 @@ func (f *StateFile) markStartOver() error {
 
 // Reset records the state of a store without a log, which ends a start-over.
 func (f *StateFile) Reset() error {
-	return f.update(func(st *layout.State) { *st = layout.State{Mode: st.Mode, Archived: st.Archived} })
+	return f.update(func(st *layout.State) {
+		*st = layout.State{Mode: st.Mode, Archived: st.Archived, HasTables: st.HasTables}
+	})
 }

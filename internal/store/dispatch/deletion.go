@@ -36,22 +36,26 @@ func (d *Dispatcher) BeginGenerations(record []byte) []consumequeue.Deletion {
 }
 
 // ExpectDeletions notes the deletion records among the bytes that a slave has appended. They can stay hidden for long,
-// and the slave can be promoted meanwhile.
-func (d *Dispatcher) ExpectDeletions(records []byte) {
+// and the slave can be promoted meanwhile. The same pass finds out whether the bytes have a mark of the tables.
+func (d *Dispatcher) ExpectDeletions(records []byte) (hasMark bool) {
 	for len(records) >= framing.MinSize {
 		size, magic := framing.Size(records)
 		if size < framing.BlankSize || int(size) > len(records) {
-			return
+			break
 		}
 		isRecord := magic != framing.MagicBlank && size >= framing.MinSize
-		if head := message.ViewOf(records[:size]); isRecord && head.QueueID() == work.DeletionQueue {
+		if head := message.ViewOf(records[:size]); isRecord && isOfInterest(head.QueueID()) {
 			if v, err := message.Decode(records); err == nil && v.Check() == nil { // the bytes may be listed corruption
 				d.expectDeletion(&v)
+				hasMark = hasMark || v.QueueID() == work.TableQueue && string(v.Topic()) == work.JournalTopic
 			}
 		}
 		records = records[size:]
 	}
+	return hasMark
 }
+
+func isOfInterest(queue int32) bool { return queue == work.DeletionQueue || queue == work.TableQueue }
 
 // PassHidden is called instead of [Replay.Dispatch] for a record above the high watermark.
 func (r Replay) PassHidden(v *message.View) {

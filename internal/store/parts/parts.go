@@ -21,6 +21,7 @@ import (
 	"github.com/warmlog/warmlog/internal/store/backlogcache"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/history"
+	"github.com/warmlog/warmlog/internal/store/keyvalue"
 	"github.com/warmlog/warmlog/internal/store/repair"
 	"github.com/warmlog/warmlog/internal/store/retention"
 	"github.com/warmlog/warmlog/internal/store/statelog"
@@ -46,6 +47,8 @@ type Parts struct {
 	Queues *view.Queues
 	// States applies the records of the states that all nodes share.
 	States *statelog.Log
+	// Tables are those of package kv.
+	Tables *keyvalue.Tables
 
 	Log       *commitlog.Log
 	Appender  *commitlog.Appender

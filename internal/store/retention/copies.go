@@ -24,7 +24,7 @@ const (
 )
 
 // errUncopied is the reason for keepForSlaves.
-var errUncopied = errors.New("it has waiting messages or receipts whose copies a slave lacks")
+var errUncopied = errors.New("it has waiting messages, receipts or values whose copies a slave lacks")
 
 // straggler is the slave whose log is the shortest.
 type straggler struct {
@@ -58,7 +58,7 @@ func (r *run) findStraggler() int64 {
 // inspectCopies finds out whether a slave lacks the records that have freed the oldest segment of waiting work.
 func (r *run) inspectCopies(ctx context.Context, f *findings) (err error) {
 	j, visible := f.journal, r.options.Log.Max()
-	if !j.exists || j.keeps(f.oldest.end()) {
+	if !j.isUsed() || j.keeps(f.oldest.end()) {
 		return nil
 	}
 	j.isUncopied, err = r.isNeededBySlave(ctx, f.oldest.end())
@@ -85,6 +85,7 @@ func (r *run) isNeededBySlave(ctx context.Context, below int64) (bool, error) {
 		return false, nil
 	}
 	// A full slave may itself lack the copies: see SetMastersKeepPoint.
-	keepPoint, exists, err := r.options.Host.JournalKeepPoint(ctx, end)
-	return exists && keepPoint < below, err
+	var j journal
+	err := r.readRecorded(ctx, &j, end)
+	return j.keeps(below), err
 }

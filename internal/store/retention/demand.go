@@ -168,17 +168,14 @@ func (r *run) firstNeeded(ctx context.Context) int64 {
 		needed = min(needed, archive.End)
 	}
 	var j journal
-	var err error
 	// Unlike readKeepPoint this ignores the keep point of a master, because this log may lack the copies above it.
-	if j.keepPoint, j.exists, err = o.Host.JournalKeepPoint(ctx, math.MaxInt64); err != nil {
+	if r.readRecorded(ctx, &j, math.MaxInt64) != nil {
 		return 0
 	}
 	if o.Host.IsMaster() && o.Work != nil {
 		j.addHolders(ctx, o.Work)
 	}
-	if j.exists {
-		needed = min(needed, j.keepPoint)
-	}
+	needed = min(needed, j.lowest())
 	for _, id := range sharedQueues {
 		isShared, err := o.States.Share(ctx, id)
 		q, exists := o.Queues.Find(work.JournalTopic, id)

@@ -18,10 +18,11 @@ import (
 // age, because it has no live record, and stay beyond it, because a topic lives longer. A topic with a live record in
 // the oldest segment is its keeper. A store that uses none of the three looks for no keeper.
 
-// removesMessages reports whether the store has trimmed or deleted a queue, or has a limit that trims.
+// removesMessages reports whether the store has trimmed or deleted a queue, has a limit that trims, or has tables,
+// whose values replace each other.
 func (r *run) removesMessages() bool {
 	trims := len(r.applied.TopicMaxAge) > 0 || len(r.applied.TrimConsumed) > 0 || r.HasSizes()
-	return trims || len(r.floors) > 0 || r.options.Queues.MayHaveRemoved()
+	return trims || len(r.floors) > 0 || r.options.Queues.MayHaveRemoved() || r.options.Tables.IsUsed()
 }
 
 // KeptBy returns a topic with live records in the oldest segment at the last run, or "".
@@ -101,7 +102,7 @@ func (r *run) inspectKeeper(ctx context.Context, f *findings) (err error) {
 }
 
 // isLiveTopic reports whether the messages that a topic shows keep their segment. The keep point of the journal decides
-// instead for its own records, and for those of its holders.
+// instead for its own records, and for those of its holders. The tables have a keep point of their own.
 func (r *run) isLiveTopic(topic string) bool {
 	if !trim.IsSystemTopic(topic) {
 		return true
@@ -110,7 +111,7 @@ func (r *run) isLiveTopic(topic string) bool {
 		topic = trim.HalfTopic
 	}
 	isHeld := r.options.Work != nil && r.options.Work.IsHeld(topic)
-	return topic != work.JournalTopic && !isHeld
+	return topic != work.JournalTopic && !isHeld && !consumequeue.IsTable(topic)
 }
 
 // findKeeper returns a topic that counts, and shows a message below a physical offset, or "". It begins with the queue

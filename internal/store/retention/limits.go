@@ -72,7 +72,7 @@ func checkConsumedTopic(topic string) string {
 	case !trim.IsQueueName(topic, 0):
 		return "is not the name of a topic"
 	case trim.IsSystemTopic(topic):
-		return "is a topic of waiting work, which cannot be trimmed"
+		return "is a topic of waiting work or a table, which cannot be trimmed"
 	}
 	return ""
 }
@@ -83,7 +83,7 @@ func checkTopicAge(topic string, age time.Duration) string {
 	case !trim.IsQueueName(topic, 0):
 		return "is not the name of a topic"
 	case trim.IsSystemTopic(topic):
-		return "is a topic of waiting work, which has no age of its own"
+		return "is a topic of waiting work or a table, which has no age of its own"
 	case age != 0 && age < time.Millisecond: // a number without a unit would expire every message
 		return fmt.Sprintf("is %v, must be 0 or at least 1ms", age)
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 // errNotCompacted is the reason why the journal keeps a segment, unless the compactor has returned another one.
-var errNotCompacted = errors.New("the master's scheduler has not appended them again")
+var errNotCompacted = errors.New("the master has not appended them again")
 
 // errNoScheduler is the reason for keepForUnknownGroups.
 var errNoScheduler = errors.New("groups may not have read it, and no scheduler is open that knows their positions")
@@ -184,7 +184,7 @@ func (r *run) begin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	_ = r.compactJournal(ctx, 0, false) // a failure matters once it keeps a segment: see keepForJournal
+	r.raiseKeepPoints(ctx)
 	r.began = o.Log.Max()
 	r.diskExcess, err = r.measure(ctx)
 	if r.diskExcess == 0 {
@@ -308,8 +308,7 @@ func (r *run) handleOldest(ctx context.Context) (*Expired, error) {
 			err = r.writeCheckpoint(ctx, f)
 		case inspectJournal:
 			r.updateCondition(health.KeptUnread, nil)
-			// Without an age, only the gain of a round keeps the scheduler from copying its copies in each run.
-			err = r.inspectJournalAndCount(ctx, f, p.forced || p.isWithinLimits())
+			err = r.inspectJournalAndCount(ctx, f, p)
 		case deleteSegment:
 			if p.isForDisk(f) {
 				err = r.confirmExcess(f)
@@ -332,11 +331,11 @@ func (r *run) handleOldest(ctx context.Context) (*Expired, error) {
 // inspectJournalAndCount is inspectJournal, and adds the copies that it causes to diskExcess: they take a part of the
 // freed space. Producers let the log grow as well, so that counts only for a segment with waiting work. Otherwise a
 // busy store would measure after each deletion, and delete more than it must if its file system frees space late.
-func (r *run) inspectJournalAndCount(ctx context.Context, f *findings, forced bool) error {
+func (r *run) inspectJournalAndCount(ctx context.Context, f *findings, p plan) error {
 	var before journal
 	mayCopy := r.diskExcess > 0 && r.readKeepPoint(ctx, &before) == nil && before.keeps(f.oldest.end())
 	end := r.options.Appender.End()
-	err := r.inspectJournal(ctx, f, forced)
+	err := r.inspectJournal(ctx, f, p)
 	if grown := r.options.Appender.End() - end; mayCopy && grown > 0 {
 		r.diskExcess, r.hasCopied = r.diskExcess+grown, true
 	}
@@ -400,6 +399,9 @@ func (f *findings) whyKept(reason step) (health.Name, error) {
 		return health.KeptJournal, errUncopied
 	case keepForJournal:
 		cause := cmp.Or(f.journal.compactErr, errNotCompacted)
+		if j := f.journal; j.hasTables && j.ofTables < f.oldest.end() {
+			return health.KeptJournal, fmt.Errorf("it has values of tables: %w", cause)
+		}
 		return health.KeptJournal, fmt.Errorf("it has waiting messages or receipts: %w", cause)
 	}
 	return "", nil
@@ -410,7 +412,7 @@ func (f *findings) whyKept(reason step) (health.Name, error) {
 func (r *run) deleteSegment(ctx context.Context, f *findings, p plan) (*Expired, error) {
 	o, e := &r.options, f.oldest
 	reliesOnTrims := f.topics != nil && f.topics.isUnused
-	if f.journal.exists || reliesOnTrims {
+	if f.journal.isUsed() || reliesOnTrims {
 		r.updateCondition(health.KeptJournal, nil)
 		if err := r.syncLog(ctx); err != nil { // copies and trim records must be on disk before the segment is deleted
 			return nil, err

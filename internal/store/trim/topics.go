@@ -20,15 +20,18 @@ func IsQueueName(topic string, id int32) bool {
 	return len(topic) <= message.MaxTopic && consumequeue.Valid([]byte(topic), id)
 }
 
-// IsSystemTopic reports whether a topic contains waiting work or its state. Such a topic has no point and no age of its
-// own: a missing record would lose or repeat that work.
+// IsSystemTopic reports whether a topic contains waiting work, its state, or a table. Such a topic has no point and no
+// age of its own: a missing record would lose or repeat that work, or lose a value.
 func IsSystemTopic(topic string) bool {
 	switch topic {
 	case work.JournalTopic, message.ScheduleTopic, HalfTopic, MarkTopic, wheelTopic:
 		return true
 	}
-	return false
+	return consumequeue.IsTable(topic)
 }
+
+// IsArchivedTopic reports whether an archive gets the records of a topic. Waiting work stays in the log.
+func IsArchivedTopic(topic string) bool { return consumequeue.IsTable(topic) || !IsSystemTopic(topic) }
 
 // IsInternalTopic reports whether a topic contains the state of a store or broker, or messages that are not delivered:
 // timers, delay levels and transactions. Source: TopicValidator.

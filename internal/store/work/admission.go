@@ -75,8 +75,10 @@ func (l *Ledger) Admit(ctx context.Context, a *Append) (reserve.Access, error) {
 // setsSpaceAside reports whether the store has consumers or waiting messages. Otherwise the ledger refuses nothing.
 func (l *Ledger) setsSpaceAside() bool { return l.options.HasGroups || l.mayOwe() }
 
-// mayOwe reports whether a journal is open, or has left a debt.
-func (l *Ledger) mayOwe() bool { return l.journal.Load() != nil || l.inherited.Load() != 0 }
+// mayOwe reports whether a journal is open, or has left a debt, or the store has tables.
+func (l *Ledger) mayOwe() bool {
+	return l.journal.Load() != nil || l.inherited.Load() != 0 || l.hasTables()
+}
 
 // charge returns the disk space of an append, and the cost of delivering those of its messages that will wait.
 func (l *Ledger) charge(a *Append) (bytes, waiting int64) {

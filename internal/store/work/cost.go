@@ -22,12 +22,14 @@ const (
 	DeletionQueue = 7
 	// ArchiveQueue is the queue of JournalTopic with the records of package archiver.
 	ArchiveQueue = 8
+	// TableQueue is the queue of JournalTopic with the marks of package keyvalue.
+	TableQueue = 9
 )
 
 // IsPermanent reports whether a queue cannot be deleted, because that would change the messages of other topics.
 func IsPermanent(topic string, id int32) bool {
 	switch id {
-	case SettingsQueue, TrimQueue, OffsetQueue, DeletionQueue, ArchiveQueue:
+	case SettingsQueue, TrimQueue, OffsetQueue, DeletionQueue, ArchiveQueue, TableQueue:
 		return topic == JournalTopic
 	}
 	return false

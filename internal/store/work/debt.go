@@ -20,6 +20,9 @@ func (l *Ledger) debtLocked(ctx context.Context) (debt int64, err error) {
 // countLocked counts the debt of a master.
 func (l *Ledger) countLocked(ctx context.Context) (int64, error) {
 	if q := l.options.Queues.Get(JournalTopic, 0); !l.loaded && q != nil && q.Exists() {
+		// The headroom of the journal's last run stays until the journal is loaded.
+		headroom := &l.options.Appender.Headroom
+		headroom.Store(max(headroom.Load(), min(l.tableCopies(), l.maxCopies())))
 		return l.inherited.Load(), nil
 	}
 	// The rows are read after the claims, because work moves from claims to rows.
@@ -30,7 +33,7 @@ func (l *Ledger) countLocked(ctx context.Context) (int64, error) {
 	l.rowsMu.Lock()
 	defer l.rowsMu.Unlock()
 	l.held, l.destinations = held, l.countDestinationsLocked(heldMessages+l.rows.Waiting)
-	if l.loaded {
+	if l.loaded || l.options.Queues.Get(JournalTopic, TableQueue) != nil {
 		l.keepHeadroomLocked()
 	}
 	return l.lastDebtLocked(), nil

@@ -47,6 +47,7 @@
 package work
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
@@ -67,6 +68,7 @@ type Options struct {
 	Queues   *consumequeue.Table
 	Health   *health.Monitor
 	Costs    Costs
+	Tables   *TableCosts // may be nil
 	// HasGroups is set in the store of a node, whose consumers can append results without a journal.
 	HasGroups bool
 	// Dispatched returns the physical offset up to which the queues are complete.
@@ -156,6 +158,7 @@ type Ledger struct {
 // NewLedger returns a ledger with the saved debt.
 func NewLedger(o Options) *Ledger {
 	l := &Ledger{options: o, subscriptions: map[Position]struct{}{}, tallies: map[consumequeue.Named]*Tally{}}
+	l.options.Tables = cmp.Or(o.Tables, new(TableCosts))
 	l.deadLetterTopics = map[string]string{}
 	l.newQueues = map[consumequeue.Named]struct{}{}
 	l.saved = readDebt(o.Paths.Debt())
@@ -256,7 +259,8 @@ func (l *Ledger) SetRows(r Rows) {
 // keepHeadroomLocked makes the log allocate the disk space for freeing its oldest segment: for the copies of the work
 // in it, a snapshot, and the progress that is in memory only. The caller holds rowsMu.
 func (l *Ledger) keepHeadroomLocked() {
-	l.options.Appender.Headroom.Store(min(l.lastDebtLocked(), l.maxCopies()) + l.rows.Snapshot + l.saveBytes())
+	copies := min(l.lastDebtLocked()+l.tableCopies(), l.maxCopies())
+	l.options.Appender.Headroom.Store(copies + l.rows.Snapshot + l.saveBytes())
 }
 
 // lastDebtLocked returns the cost of the present rows, and of the other work at the last count. The caller holds
@@ -274,7 +278,7 @@ func (l *Ledger) saveBytes() int64 { return min(l.options.Log.SegmentSize()/4, 2
 func (l *Ledger) coversDebt(bytes int64) bool {
 	l.rowsMu.Lock()
 	defer l.rowsMu.Unlock()
-	return l.lastDebtLocked()-bytes <= l.maxCopies()
+	return l.lastDebtLocked()+l.tableCopies()-bytes <= l.maxCopies()
 }
 
 // HeldBytes returns the cost of the holders' claims, as last counted.

@@ -31,10 +31,12 @@ func (l *Ledger) measureLocked(ctx context.Context) (space, error) {
 	now := logRange{o.Log.Min(), o.Appender.End()}
 	s := space{
 		saves: l.saveBytes(), limits: o.Limits(), log: now.to - now.from, segment: o.Log.SegmentSize(),
-		debt: debt, uncovered: max(0, debt-l.maxCopies()), mayOwe: l.mayOwe(),
+		debt: debt, mayOwe: l.mayOwe(),
 	}
 	if o.IsMaster() {
 		s.headroom = o.Appender.Headroom.Load()
+		// The copies of tables come first in the headroom.
+		s.uncovered = min(debt, max(0, debt+l.tableCopies()-l.maxCopies())) + o.Tables.Deletes.Load()
 	}
 	s.free, s.all, err = FreeSpace(o.Paths, o.Log, o.Appender, o.Reserve)
 	if err == nil && s.mayBeOutdated(l.settled, now) {

@@ -23,6 +23,8 @@ const (
 	Repeatable
 	// Partial is a trim, a seek or a deletion that lets no segment go yet. There can be any number of them.
 	Partial
+	// Erasing deletes keys of tables. Their disk space is set aside: see [TableCosts].
+	Erasing
 	// Passing is one that brings the deletion of a segment closer, such as a trim out of the oldest one, or the save
 	// of the progress that allows it.
 	Passing
@@ -69,6 +71,7 @@ var rules = [...]Rule{
 	Accepted:   {space.ofConsumers, reserve.None, yes, yes, no, no},
 	Repeatable: {space.ofConsumers, reserve.None, yes, yes, yes, no},
 	Partial:    {space.ofConsumers, reserve.Allowance, yes, no, no, no},
+	Erasing:    {nil, reserve.Allowance, yes, no, no, no},
 	Urgent:     {nil, reserve.None, yes, no, no, no},
 	Passing:    {nil, reserve.Trims, yes, no, no, no},
 	Saving:     {space.ofSaves, reserve.All, yes, yes, no, yes},

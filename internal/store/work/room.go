@@ -23,7 +23,7 @@ type space struct {
 	headroom  int64 // that must stay allocated
 	saves     int64 // the part of the headroom for Saving
 	debt      int64
-	uncovered int64 // the part of the debt that the headroom does not cover
+	uncovered int64 // the part of the debt that the headroom does not cover, and TableCosts.Deletes
 	log       int64 // the length of the log
 	segment   int64
 	mayOwe    bool // see [Ledger.mayOwe]

@@ -1,0 +1,177 @@
+package keyvalue
+
+import (
+	"encoding/binary"
+	"maps"
+	"math"
+
+	"github.com/tidwall/btree"
+
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/generation"
+)
+
+// state is what the last change of a key has left.
+type state uint8
+
+const (
+	absent state = iota
+	present
+	lost
+	// deleted is absent for a key that a hole may concern. Without its slot, that key would count as lost again.
+	deleted
+)
+
+// slot is the last change of a key. The zero value is an absent key.
+type slot struct {
+	version  Version
+	physical int64 // of the record, which may be a copy
+	size     int32 // of that record, in bytes
+	state    state
+}
+
+// current returns the version that an expected one is compared with.
+func (s slot) current() Version {
+	if s.state == present || s.state == lost {
+		return s.version
+	}
+	return Absent
+}
+
+// update is a record as an index needs it.
+type update struct {
+	key string // empty for a hole
+	tag tag    // of a hole
+	slot
+}
+
+var states = [...]state{
+	kindSet: present, kindDelete: deleted, copyOfValue: present, copyOfDeletion: deleted, copyOfLostKey: lost,
+	copyOfHole: lost,
+}
+
+// updateAt returns the update of a change whose record has a place.
+func (c *change) updateAt(physical int64, size int32) update {
+	u := update{key: string(c.key), slot: slot{c.versionAt(physical), physical, size, states[c.kind]}}
+	if c.kind == copyOfHole {
+		u.tag = tag(binary.BigEndian.Uint32(c.value))
+	}
+	return u
+}
+
+// cursor is a place in the queue of a table.
+type cursor struct {
+	queue      *consumequeue.Queue // nil: the table has had no record
+	generation *generation.Generation
+	next       int64 // queue offset
+}
+
+// index is the confirmed state of a table.
+type index struct {
+	keys *btree.Map[string, slot]
+	// holes are the corrupt records whose keys are unknown: the newest one for each tag.
+	holes map[tag]slot
+
+	cursor
+	from int64 // the keep point at which the replay has begun
+	end  int64 // physical offset after the last record
+
+	// defects has the queue offsets of the records that the replay has found corrupt, by their physical offsets.
+	defects map[int64]int64
+	// firstDefect is the physical offset of the first record that the replay has lacked, or math.MaxInt64.
+	firstDefect int64
+	// isIncomplete is set if the log begins above the keep point. The missing part counts as a hole.
+	isIncomplete bool
+}
+
+func newIndex() *index {
+	return &index{keys: new(btree.Map[string, slot]), firstDefect: math.MaxInt64}
+}
+
+// snapshot returns a copy of the keys and holes that later changes leave alone. Both trees share their unchanged nodes.
+func (x *index) snapshot() *index {
+	return &index{keys: x.keys.Copy(), holes: maps.Clone(x.holes), cursor: x.cursor, end: x.end}
+}
+
+// holeOf returns the newest hole that may concern a key, or the zero slot.
+func (x *index) holeOf(key string) slot {
+	if len(x.holes) == 0 {
+		return slot{}
+	}
+	tagged, untagged := x.holes[tagOf(key)], x.holes[anyTag]
+	if tagged.version > untagged.version {
+		return tagged
+	}
+	return untagged
+}
+
+// find returns the last change of a key.
+func (x *index) find(key string) slot {
+	s, _ := x.keys.Get(key)
+	return x.withHoles(key, s)
+}
+
+// withHoles returns the slot of a key as lost, if a later record may have changed it. It then has the version of that
+// record.
+func (x *index) withHoles(key string, s slot) slot {
+	switch h := x.holeOf(key); {
+	case h.state == absent:
+	case s.state == absent:
+		return h
+	case s.physical < h.version.position():
+		s.version, s.state = h.version, lost
+	}
+	return s
+}
+
+// settle returns the slot that an update leaves.
+func (x *index) settle(u *update) slot {
+	if u.state == deleted && x.holeOf(u.key).state == absent {
+		u.state = absent
+	}
+	return u.slot
+}
+
+// apply applies an update, and returns the former slot of its key.
+func (x *index) apply(u *update) (former slot) {
+	x.end = max(x.end, u.physical+int64(u.size))
+	switch {
+	case u.key == "":
+		x.addHole(u.tag, u.slot)
+	case x.settle(u).state == absent:
+		former, _ = x.keys.Delete(u.key)
+	default:
+		former, _ = x.keys.Set(u.key, u.slot)
+	}
+	return former
+}
+
+func (x *index) addHole(t tag, s slot) {
+	if x.holes == nil {
+		x.holes = map[tag]slot{}
+	}
+	if s.version >= x.holes[t].version {
+		x.holes[t] = s
+	}
+}
+
+// unnamedHole returns a hole whose key the index may lack altogether, or the zero slot. It reads all keys of a table
+// that has holes.
+func (x *index) unnamedHole() (newest slot) {
+	if len(x.holes) == 0 {
+		return slot{}
+	}
+	unnamed := maps.Clone(x.holes)
+	x.keys.Scan(func(key string, _ slot) bool {
+		if t := tagOf(key); t != anyTag {
+			delete(unnamed, t)
+		}
+		return len(unnamed) > 0
+	})
+	for _, h := range unnamed {
+		if h.version > newest.version {
+			newest = h
+		}
+	}
+	return newest
+}

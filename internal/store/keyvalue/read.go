@@ -1,0 +1,218 @@
+package keyvalue
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"strings"
+
+	"github.com/warmlog/warmlog/internal/store/record"
+	"github.com/warmlog/warmlog/message"
+)
+
+// Entry is kv.Entry.
+type Entry struct {
+	Key     string  `json:"key"`
+	Value   []byte  `json:"value"`
+	Version Version `json:"version"`
+}
+
+// current returns a table whose index has the visible log, or nil if the table has no record.
+func (all *Tables) current(ctx context.Context, topic string) (*table, error) {
+	host := all.options.Host
+	for {
+		visible := all.log.Max()
+		if err := host.Refresh(ctx); err != nil || isEmpty(all.queueOf(topic)) {
+			return nil, err
+		}
+		t := all.ensure(topic)
+		err := t.catchUp(ctx)
+		switch {
+		case errors.Is(err, errOutdated):
+			continue
+		case err != nil || !t.isIncomplete() || !host.IsCopying():
+			return t, err
+		}
+		// A slave has begun its copy in the middle of the log, and lacks values until it has reached their copies.
+		if err := host.Await(ctx, func() bool { return all.log.Max() != visible || !host.IsCopying() }); err != nil {
+			return nil, fmt.Errorf("wait until this slave has copied table %q: %w", nameOf(topic), err)
+		}
+	}
+}
+
+// snapshot returns a copy of the index with all dispatched records, and the index itself.
+func (t *table) snapshot(ctx context.Context) (copied, of *index, _ error) {
+	t.reading.Lock()
+	defer t.reading.Unlock()
+	if err := t.catchUpLocked(ctx); err != nil {
+		return nil, nil, err
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.index.snapshot(), t.index, nil
+}
+
+// snapshot returns the state of a table at one moment, with all or none of the changes of each batch.
+func (all *Tables) snapshot(ctx context.Context, topic string) (x *index, _ error) {
+	for {
+		t, err := all.current(ctx, topic)
+		if t == nil || err != nil {
+			return newIndex(), err
+		}
+		if x, _, err = t.snapshot(ctx); !errors.Is(err, errOutdated) {
+			return x, err
+		}
+	}
+}
+
+// Get is kv.Table.Get.
+func (all *Tables) Get(ctx context.Context, topic, key string) (Entry, error) {
+	var failed slot
+	for failures := 0; ; {
+		t, err := all.current(ctx, topic)
+		if err != nil {
+			return Entry{Key: key}, err
+		}
+		if t == nil {
+			return Entry{Key: key}, ErrNotFound
+		}
+		s := t.confirmed(key)
+		e, err := t.read(ctx, key, s)
+		if !errors.Is(err, errOutdated) && !record.HasLeft(err) {
+			return e, err
+		}
+		// Usually the value was just copied, and its segment deleted. If the index has no other place for it, this log
+		// has lost the record.
+		if s != failed {
+			failed, failures = s, 0
+		}
+		switch failures++; failures {
+		case 2:
+			t.isStale.Store(true)
+		case 3:
+			return e, err
+		}
+	}
+}
+
+// read returns the entry of a slot. Beside an error it has no value.
+func (t *table) read(ctx context.Context, key string, s slot) (e Entry, err error) {
+	e = Entry{Key: key, Version: s.current()}
+	switch s.state {
+	case present:
+		var c change
+		c, err = t.all.readChange(ctx, t.topic, key, s, !t.all.options.DropBehind)
+		e.Value = c.value
+	case lost:
+		err = t.awaitRepair(ctx, s.version)
+	default:
+		return e, ErrNotFound
+	}
+	if err != nil {
+		return e, fmt.Errorf("read key %.300q of table %q: %w", key, nameOf(t.topic), err)
+	}
+	return e, nil
+}
+
+// readChange reads the record of a slot, and waits for its repair. With isCached it leaves the record in the page
+// cache: unlike an old message, an old value may be read again and again.
+func (all *Tables) readChange(ctx context.Context, topic, key string, s slot, isCached bool) (change, error) {
+	read := all.log.ReadRecord
+	if isCached {
+		read = all.log.ReadCached
+	}
+	v, buf, err := read(s.physical, s.size, nil)
+	if err != nil || v.Check() != nil {
+		if v, _, err = all.options.Records.At(ctx, s.physical, buf); err != nil {
+			return change{}, err
+		}
+	}
+	c, ok := parse(v.Body())
+	isOther := !ok || string(v.Topic()) != topic || string(c.key) != key
+	switch {
+	case isOther && s.state == lost: // the place of a corrupt record can be a guess
+		return change{}, nil
+	case isOther: // the log was truncated
+		return change{}, errOutdated
+	}
+	return c, nil
+}
+
+// awaitRepair waits for the repair of the record that has made a key lost with a version. It returns the corruption of
+// that record, or errOutdated if it is intact again.
+func (t *table) awaitRepair(ctx context.Context, version Version) error {
+	t.mu.RLock()
+	q := t.index.queue
+	off, isDefect := t.index.defects[version.position()]
+	t.mu.RUnlock()
+	if isDefect {
+		switch _, err := t.all.options.Records.Reader(q).Read(ctx, off); {
+		case err == nil || record.HasLeft(err):
+			t.isStale.Store(true)
+			return errOutdated
+		case !isGivenUp(err):
+			return err
+		}
+	}
+	return t.all.log.Corruption(version.position(), errLost)
+}
+
+// readLatest is table.read for the slot of a snapshot. If its record is gone, it returns the present entry of the key.
+func (all *Tables) readLatest(ctx context.Context, topic, key string, s slot) (Entry, error) {
+	if s.state == present {
+		c, err := all.readChange(ctx, topic, key, s, !all.options.DropBehind)
+		if err == nil {
+			return Entry{key, c.value, s.version}, nil
+		}
+	}
+	return all.Get(ctx, topic, key)
+}
+
+// withPrefix yields the keys with a value that begin with a prefix, and follow another key.
+func (x *index) withPrefix(prefix, after string) iter.Seq2[string, slot] {
+	return func(yield func(string, slot) bool) {
+		x.keys.Ascend(max(prefix, after), func(key string, s slot) bool {
+			if !strings.HasPrefix(key, prefix) {
+				return false
+			}
+			s = x.withHoles(key, s)
+			return key == after || s.current() == Absent || yield(key, s)
+		})
+	}
+}
+
+// List is kv.Table.List, without its limit.
+func (all *Tables) List(ctx context.Context, topic, prefix, after string) iter.Seq2[Entry, error] {
+	return func(yield func(Entry, error) bool) {
+		x, err := all.snapshot(ctx, topic)
+		if err != nil {
+			yield(Entry{}, err)
+			return
+		}
+		for key, s := range x.withPrefix(prefix, after) {
+			if err := ctx.Err(); err != nil {
+				yield(Entry{}, err)
+				return
+			}
+			e, err := all.readLatest(ctx, topic, key, s)
+			if !errors.Is(err, ErrNotFound) && (!yield(e, err) || isFatal(err)) {
+				return
+			}
+		}
+		if err := all.checkComplete(topic, x); err != nil {
+			yield(Entry{}, err)
+		}
+	}
+}
+
+// isFatal reports whether an error ends an iteration.
+func isFatal(err error) bool { return err != nil && !errors.Is(err, message.ErrCorrupt) }
+
+// checkComplete returns an error if an index may lack a key.
+func (all *Tables) checkComplete(topic string, x *index) error {
+	if h := x.unnamedHole(); h.state != absent {
+		return fmt.Errorf("list table %q: %w", nameOf(topic), all.log.Corruption(h.version.position(), errHole))
+	}
+	return nil
+}
