@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/warmlog/warmlog/internal/files/generation"
+	"github.com/warmlog/warmlog/internal/files/kinds"
 )
 
 // Package kv exports these errors, and describes them.
@@ -15,8 +16,8 @@ var (
 )
 
 var (
-	errLost = errors.New("the last change of the key may be in this corrupt or missing record; set or delete the key")
-	errHole = errors.New("this corrupt or missing record may have had a key that the table now lacks")
+	errLost = kinds.New("lost-key", "this corrupt or missing record may have changed the key; set or delete that")
+	errHole = kinds.New("unknown-key", "this corrupt or missing record may have had a key that the table now lacks")
 	// errOutdated makes a reader or a round of copies begin again, because a table has changed under it.
 	errOutdated = errors.New("the table has changed")
 )
