@@ -133,13 +133,19 @@ func (c *jetCluster) append(record []byte) error {
 }
 
 func (c *jetCluster) await(future jetstream.PubAckFuture) error {
+	_, err := c.awaitSequence(future)
+	return err
+}
+
+// awaitSequence returns the number that a record has got in its stream.
+func (c *jetCluster) awaitSequence(future jetstream.PubAckFuture) (int64, error) {
 	select {
-	case <-future.Ok():
-		return nil
+	case ack := <-future.Ok():
+		return int64(ack.Sequence), nil
 	case err := <-future.Err():
-		return err
+		return 0, err
 	case <-c.ctx.Done():
-		return c.ctx.Err()
+		return 0, c.ctx.Err()
 	}
 }
 

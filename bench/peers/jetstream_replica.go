@@ -16,15 +16,25 @@ const jetRequestLimit = 500 * time.Millisecond
 // jetReplica is a server, and a client that is connected to it in memory.
 type jetReplica struct {
 	jetCluster // of that one server
+	stream     string
 }
 
 func openJetReplica(ctx context.Context, p replicaPlace) (replica, error) {
-	r := &jetReplica{jetCluster{ctx: ctx}}
+	r := &jetReplica{jetCluster: jetCluster{ctx: ctx}}
 	return r, r.join(p, jetStreamConfig)
 }
 
 // join starts the server, and returns when the stream exists.
 func (r *jetReplica) join(p replicaPlace, stream jetstream.StreamConfig) error {
+	return r.joinWith(p, stream.Name, func(ctx context.Context) error {
+		_, err := r.publisher.CreateStream(ctx, stream)
+		return err
+	})
+}
+
+// joinWith is join for a stream that a function creates.
+func (r *jetReplica) joinWith(p replicaPlace, stream string, create func(context.Context) error) error {
+	r.stream = stream
 	err := r.startServer(p)
 	if err != nil {
 		return err
@@ -37,16 +47,15 @@ func (r *jetReplica) join(p replicaPlace, stream jetstream.StreamConfig) error {
 		limited, cancel := context.WithTimeout(r.ctx, jetRequestLimit)
 		defer cancel()
 		if len(r.servers[0].JetStreamClusterPeers()) == replicas {
-			_, err := r.publisher.CreateStream(limited, stream)
-			return err
+			return create(limited)
 		}
-		_, err := r.publisher.Stream(limited, topic)
+		_, err := r.publisher.Stream(limited, stream)
 		return err
 	})
 }
 
 func (r *jetReplica) leads() bool {
-	return r.servers[0].JetStreamIsStreamLeader(server.DEFAULT_GLOBAL_ACCOUNT, topic)
+	return r.servers[0].JetStreamIsStreamLeader(server.DEFAULT_GLOBAL_ACCOUNT, r.stream)
 }
 
 func (r *jetReplica) epoch() int64 { return 0 }
@@ -56,7 +65,7 @@ func (r *jetReplica) coordinates(context.Context) bool { return r.servers[0].Jet
 func (r *jetReplica) whole(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, jetRequestLimit)
 	defer cancel()
-	stream, err := r.publisher.Stream(ctx, topic)
+	stream, err := r.publisher.Stream(ctx, r.stream)
 	if err != nil {
 		return false
 	}
@@ -66,7 +75,7 @@ func (r *jetReplica) whole(ctx context.Context) bool {
 }
 
 func (r *jetReplica) stepDown(context.Context) error {
-	return r.servers[0].JetStreamStepdownStream(server.DEFAULT_GLOBAL_ACCOUNT, topic)
+	return r.servers[0].JetStreamStepdownStream(server.DEFAULT_GLOBAL_ACCOUNT, r.stream)
 }
 
 func (r *jetReplica) append(ctx context.Context, record []byte) error {

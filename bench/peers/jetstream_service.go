@@ -19,7 +19,7 @@ type jetService struct {
 }
 
 func openJetService(ctx context.Context, p replicaPlace) (service, error) {
-	s := jetService{&jetReplica{jetCluster{ctx: ctx, syncs: true}}, p.Index}
+	s := jetService{&jetReplica{jetCluster: jetCluster{ctx: ctx, syncs: true}}, p.Index}
 	stream := jetStreamConfig
 	stream.Subjects = []string{topic, topic + ".*"}
 	return s, s.join(p, stream)

@@ -28,7 +28,7 @@ type bench struct {
 	durable            bool           // compare durable appends with three replicas, instead of all other work
 	period, delay      time.Duration  // of each load in that comparison, and of a round trip between warmlog's nodes
 	service            string         // the only table to measure, if it is not empty
-	jobs, kills        int            // in the tables of a service
+	jobs, kills, keys  int            // in the tables of a service
 	rows, stores       *regexp.Regexp // nil: all
 
 	fixtures      map[fixtureKey]*fixture
@@ -53,9 +53,10 @@ func main() {
 	flag.BoolVar(&b.durable, "durable", false, "compare only appends that two of three replicas have synced")
 	flag.DurationVar(&b.period, "period", time.Second, "with -durable or -service: time for each load in a round")
 	flag.DurationVar(&b.delay, "delay", 0, "with -durable: measure only warmlog, with this round trip between nodes")
-	flag.StringVar(&b.service, "service", "", "measure only this `table` of three processes: appends, jobs or kills")
+	flag.StringVar(&b.service, "service", "", "only this `work` of three processes: appends, jobs, tables or kills")
 	flag.IntVar(&b.jobs, "jobs", 20_000, "with -service jobs: number of jobs in a round; a fifth if ordered")
 	flag.IntVar(&b.kills, "kills", 100, "with -service kills: number of kills")
+	flag.IntVar(&b.keys, "keys", 10_000, "with -service tables: number of keys")
 	flag.Func("rows", "measure only the rows that match a `regexp`, and draw no plots", compile(&b.rows))
 	flag.Func("stores", "measure only the subjects that match a `regexp`, and draw no plots", compile(&b.stores))
 	flag.Parse()

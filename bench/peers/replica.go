@@ -101,7 +101,8 @@ type answer struct {
 	State  replicaState  // for tellState
 	Stored []int         // for listRecords and stopWorkers: the numbers of the intact records
 	Count  int           // for the commands of a service that count or append
-	Took   time.Duration // for runWriters and runPipeline
+	Reads  int           // for a load of gets
+	Took   time.Duration // for the commands that run a load
 	Error  string
 }
 
@@ -158,10 +159,15 @@ func (r report) print() {
 	}
 }
 
+// An executor has the commands that only a service knows.
+type executor interface {
+	execute(ctx context.Context, c command) answer
+}
+
 // A replicaDriver uses the replica of this process as the commands say.
 type replicaDriver struct {
 	replica
-	service  *serviceDriver // nil unless the place has a Service
+	service  executor // nil unless the place has a Service
 	place    replicaPlace
 	appends  atomic.Int64
 	omitted  atomic.Int64 // acknowledgements since the last report
@@ -175,8 +181,14 @@ func (d *replicaDriver) open(ctx context.Context) (err error) {
 		d.replica, err = subjects[slices.IndexFunc(subjects, isOwn)].openReplica(ctx, d.place)
 		return err
 	}
-	s, err := serviceSubjects[slices.IndexFunc(serviceSubjects, isOwn)].openService(ctx, d.place)
-	d.replica, d.service = s, &serviceDriver{service: s, plan: *d.place.Service}
+	own, plan := serviceSubjects[slices.IndexFunc(serviceSubjects, isOwn)], *d.place.Service
+	if plan.Keys > 0 {
+		t, err := own.openTable(ctx, d.place)
+		d.replica, d.service = t, newTableDriver(t, plan)
+		return err
+	}
+	s, err := own.openService(ctx, d.place)
+	d.replica, d.service = s, &serviceDriver{service: s, plan: plan}
 	return err
 }
 

@@ -40,7 +40,8 @@ type jobStyle struct {
 
 // servicePlan has the parameters of the commands of a service.
 type servicePlan struct {
-	Period time.Duration // of a load of appends
+	Period time.Duration // of one run of a load
+	Keys   int           // of the table; 0: the service has a stream instead
 	Jobs   int
 	Style  jobStyle
 }

@@ -13,11 +13,14 @@ var appendLoads = []appendLoad{
 	{fmt.Sprint("pipeline of ", pipelineDepth), runPipeline},
 }
 
+// servicePlaces name the processes by the distance of their index from that of the leader.
+var servicePlaces = []string{"at the leader", "at a follower"}
+
 // appendRates runs each selected load at the leader and at a follower of one new cluster.
 func (b *bench) appendRates(s subject) (rates []rate, err error) {
 	err = b.withService(s, servicePlan{Period: b.period}, func(g *processGroup, leader int) error {
 		rates = nil
-		places := []string{"at the leader", "at a follower"}
+		places := servicePlaces
 		if s.name == handWiredName {
 			places = places[:1] // its slaves refuse appends
 		}
@@ -39,7 +42,7 @@ func (b *bench) appendRates(s subject) (rates []rate, err error) {
 	return rates, err
 }
 
-// appendRun is one round of appends at a new cluster.
+// appendRun is one round of appends, or of the calls of a table, at a new cluster.
 type appendRun struct {
 	g       *processGroup
 	records int // appended so far
@@ -53,7 +56,7 @@ func (r *appendRun) measure(index int, load command) (perSecond float64, err err
 			return 0, err
 		}
 		r.records += a.Count
-		perSecond = float64(a.Count) / a.Took.Seconds()
+		perSecond = float64(a.Count+a.Reads) / a.Took.Seconds()
 		// The next run must not compete with a replica that catches up.
 		if err := r.g.awaitRecords(r.records); err != nil {
 			return 0, err

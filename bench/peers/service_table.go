@@ -17,25 +17,27 @@ const (
 )
 
 var serviceSubjects = []subject{
-	{name: ownName, openService: openWarmlogService},
+	{name: ownName, openService: openWarmlogService, openTable: openWarmlogTable},
 	{name: handWiredName, openService: openHandWiredService},
-	{name: jetName, openService: openJetService},
+	{name: jetName, openService: openJetService, openTable: openJetTable},
 }
 
 // measureService prints the table that -service names.
 func (b *bench) measureService(out io.Writer) error {
-	if b.period <= 0 || b.jobs < 1 || b.kills < 1 {
-		return errors.New("-period, -jobs and -kills must be positive")
+	if b.period <= 0 || b.jobs < 1 || b.kills < 1 || b.keys < 1 {
+		return errors.New("-period, -jobs, -kills and -keys must be positive")
 	}
 	switch b.service {
 	case "appends":
 		return b.rateTable(out, fmt.Sprintf("Appends of 1 KiB, for %v in each round", b.period), b.appendRates)
 	case "jobs":
 		return b.rateTable(out, "Jobs of 1 KiB, with workers in all processes", b.jobRates)
+	case "tables":
+		return b.rateTable(out, fmt.Sprintf("A table of %d keys with values of 1 KiB", b.keys), b.tableRates)
 	case "kills":
 		return b.killTable(out)
 	default:
-		return fmt.Errorf("-service is %q, must be appends, jobs or kills", b.service)
+		return fmt.Errorf("-service is %q, must be appends, jobs, tables or kills", b.service)
 	}
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"regexp"
 	"strings"
 	"testing"
@@ -8,9 +9,11 @@ import (
 )
 
 func TestTablesOfAServiceHaveAllRows(t *testing.T) {
-	for table, rows := range map[string]int{"appends": 10, "jobs": len(jobRows)} {
+	for table, rows := range map[string]int{"appends": 10, "jobs": len(jobRows), "tables": 22} {
 		t.Run(table, func(t *testing.T) {
-			b := bench{service: table, rounds: 1, period: time.Millisecond, jobs: 200, kills: 1, dir: t.TempDir()}
+			b := bench{
+				service: table, rounds: 1, period: time.Millisecond, jobs: 200, kills: 1, keys: 100, dir: t.TempDir(),
+			}
 			var out strings.Builder
 			if err := b.measureService(&out); err != nil {
 				t.Fatal(err)
@@ -49,6 +52,24 @@ func TestEachJobMustRunOnce(t *testing.T) {
 	for _, numbers := range [][]int{nil, {0, 1}, {0, 2, 2}, {0, 1, 1, 2}, {0, 1, 3}, {-1, 1, 2}} {
 		if checkEachOnce(numbers, 3) == nil {
 			t.Errorf("%v counts as three jobs", numbers)
+		}
+	}
+}
+
+func TestGetsMustReturnTheValueOfTheirKey(t *testing.T) {
+	values := numbered(newRecords(2, tableSize), 0)
+	verify := func(value []byte) error {
+		get := func(context.Context, string) ([]byte, int64, error) { return value, 1, nil }
+		_, err := newTableDriver(nil, servicePlan{Keys: 1}).verify(t.Context(), get, 0)
+		return err
+	}
+	if err := verify(values[0]); err != nil {
+		t.Error(err)
+	}
+	values[0][tableSize-1]++
+	for name, value := range map[string][]byte{"corrupt": values[0], "foreign": values[1], "empty": nil} {
+		if verify(value) == nil {
+			t.Errorf("the %s value is accepted", name)
 		}
 	}
 }

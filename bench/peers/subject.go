@@ -37,8 +37,9 @@ type subject struct {
 	openReplica func(ctx context.Context, p replicaPlace) (replica, error)
 	// openLog is the only function of the subjects in the durable comparison.
 	openLog func(ctx context.Context, p clusterPlace) (replicatedLog, error)
-	// openService is the only function of the subjects in the tables of a service.
+	// openService and openTable are the only functions of the subjects of -service. openTable can be nil.
 	openService func(ctx context.Context, p replicaPlace) (service, error)
+	openTable   func(ctx context.Context, p replicaPlace) (valueTable, error)
 
 	groupCommit bool // append may be called concurrently, and the calls share syncs
 	alwaysSyncs bool

@@ -15,6 +15,10 @@ type warmlogService struct {
 }
 
 func openWarmlogService(ctx context.Context, p replicaPlace) (service, error) {
+	return joinWarmlog(ctx, p)
+}
+
+func joinWarmlog(ctx context.Context, p replicaPlace) (warmlogService, error) {
 	self := p.Addresses[p.Index]
 	n, err := warmcluster.Open(ctx, p.Dir, warmcluster.Options{Self: self, Peers: p.Addresses})
 	return warmlogService{warmlogNode{n}, self}, err
