@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"os/exec"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,7 +17,10 @@ import (
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/testing/long"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testport"
+	"github.com/warmlog/warmlog/internal/testing/testproc"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
+	"github.com/warmlog/warmlog/message"
 )
 
 // event is an append that the event store has acknowledged.
@@ -186,6 +190,40 @@ func TestEventStoreKeepsAVersionForEachStreamOfAQueue(t *testing.T) {
 	if queues := storetest.Open(t, p.dirs[0], warmlog.Options{ReadOnly: true}).Queues(); len(queues) > 20 {
 		t.Errorf("%d streams have %d queues", streams, len(queues))
 	}
+}
+
+// The example of release 0.7 has spread the same events over 16 queues, and has kept no table.
+func TestEventStoreContinuesStreamsWithoutAVersionInItsTable(t *testing.T) {
+	long.Slow(t)
+	t.Parallel()
+	dir, address := t.TempDir(), testport.Address(t)
+	store := storetest.Create(t, dir, warmlog.Options{})
+	for version, id := range []string{"7-0", "7-1"} {
+		_, err := store.Append(t.Context(), &message.Message{
+			Topic: "events", QueueID: 5, Keys: fmt.Sprint("user+%01%2F7/", version+1), Body: []byte(id),
+			Properties: []message.Property{{Name: "id", Value: id}},
+		})
+		must(t, err)
+	}
+	must(t, store.Close())
+	run(t, exec.Command(build(t, "eventstore"), "-dir", dir, "-http", address, "-self", testport.Address(t)))
+	testproc.AwaitListener(t, address)
+	for _, c := range []struct {
+		event
+		status int
+	}{
+		{event{7, 0, "late"}, http.StatusConflict},
+		{event{7, 1, "7-1"}, http.StatusOK}, // a retry
+		{event{7, 3, "early"}, http.StatusConflict},
+		{event{7, 2, "7-2"}, http.StatusOK},
+		{event{7, 2, "late"}, http.StatusConflict},
+		{event{7, 3, "7-3"}, http.StatusOK},
+	} {
+		if status, answer := c.sendTo(t.Context(), address); status != c.status {
+			t.Errorf("%+v: status %d, %s", c, status, answer)
+		}
+	}
+	awaitStream(t, address, 7, 4)
 }
 
 // BenchmarkEventStore creates streams with one event each. It also reports the memory of a node, and the time from

@@ -1,6 +1,7 @@
 // Eventstore keeps named streams of events on three nodes, one stream for each entity. A stream's version is the
-// number of its events. Millions of streams share a few queues: each event has the key "name/version", and the store's
-// key index finds it. So the program keeps no table of streams, and reads nothing at its start.
+// number of its events. All streams share one queue: each event has the key "name/version", and the store's key index
+// finds it. A table has the version of each stream, and one Put stores an event together with the new version.
+// warmlog.TableLimits bounds the number of streams, because each node keeps their names in memory.
 //
 //	eventstore -dir a -http 127.0.0.1:8001 -self 127.0.0.1:9001 -peers 127.0.0.1:9001,127.0.0.1:9002,127.0.0.1:9003
 //
@@ -13,12 +14,10 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"flag"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"log"
 	"net/http"
@@ -27,20 +26,17 @@ import (
 	"os/signal"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/cluster"
 	"github.com/warmlog/warmlog/examples/httpguard"
+	"github.com/warmlog/warmlog/kv"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
 )
 
-const (
-	topic  = "events"
-	queues = 16 // must not change once there are events
-)
+const topic = "events"
 
 var errVersion = errors.New("the stream has another version")
 
@@ -58,7 +54,11 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	s := &server{node: n}
+	versions, err := kv.Open(n.Store(), "versions")
+	if err != nil {
+		log.Fatal(err)
+	}
+	s := &server{n, versions}
 	http.HandleFunc("POST /streams/{name}", s.post)
 	http.HandleFunc("GET /streams/{name}", s.list)
 	go func() { log.Fatal(http.ListenAndServe(*address, httpguard.Handler(*address, http.DefaultServeMux))) }()
@@ -69,9 +69,8 @@ func main() {
 }
 
 type server struct {
-	node *node.Node
-	// writing lets this node's writers of a queue take turns, so that they do not spoil each other's expected ends.
-	writing [queues]sync.Mutex
+	node     *node.Node
+	versions *kv.Table // the number of events of each stream, in decimal
 }
 
 func (s *server) post(w http.ResponseWriter, r *http.Request) {
@@ -96,60 +95,48 @@ func (s *server) post(w http.ResponseWriter, r *http.Request) {
 
 // append adds an event to a stream that has a version.
 func (s *server) append(ctx context.Context, name string, version uint64, id string, body []byte) error {
-	queue := int32(crc32.ChecksumIEEE([]byte(name)) % queues)
-	event := &message.Message{Topic: topic, QueueID: queue, Keys: key(name, version+1), Body: body}
-	event.Properties = []message.Property{{Name: "id", Value: id}}
-	s.writing[queue].Lock()
-	defer s.writing[queue].Unlock()
-	for {
-		if err := s.node.Sync(ctx); err != nil { // the searches then find the events that other nodes have taken
-			return err
-		}
-		// Another node can add an event during the searches. Put succeeds only if the queue still has this end.
-		end, err := s.node.Store().QueueEnd(ctx, topic, queue)
-		if err != nil && !errors.Is(err, warmlog.ErrUnknownQueue) { // a new queue ends at 0
-			return err
-		}
-		if isStored, err := s.check(ctx, name, version, id); isStored || err != nil {
-			return err
-		}
-		_, err = s.node.Put(ctx, warmlog.PutOptions{ExpectedEnd: &end}, event)
-		if !errors.Is(err, warmlog.ErrConflict) {
-			return err
-		}
+	if err := s.node.Sync(ctx); err != nil { // the reads then find the events that other nodes have taken
+		return err
 	}
-}
-
-// check returns errVersion unless a stream has a version, or the event after that version has an id.
-func (s *server) check(ctx context.Context, name string, version uint64, id string) (isStored bool, _ error) {
-	switch next, err := s.find(ctx, name, version+1); {
-	case err != nil:
-		return false, err
-	case next != nil && string(next.Property("id")) == id:
-		return true, nil
-	case next != nil:
-		return false, errVersion
-	case version == 0:
-		return false, nil
+	entry, err := s.versions.Get(ctx, name)
+	if errors.Is(err, kv.ErrNotFound) { // the stream is new, or was stored by release 0.7, which had no tables
+		entry.Value, err = s.print(ctx, io.Discard, name)
 	}
-	last, err := s.find(ctx, name, version)
-	if last == nil {
-		return false, cmp.Or(err, errVersion)
+	if err != nil {
+		return err
 	}
-	return false, err
+	if string(entry.Value) == fmt.Sprint(version) {
+		event := &message.Message{Topic: topic, Keys: key(name, version+1), Body: body}
+		event.Properties = []message.Property{{Name: "id", Value: id}}
+		// If another writer has changed the entry since the Get, Put stores neither the event nor the version.
+		change := s.versions.SetMessage(name, fmt.Append(nil, version+1), entry.Version)
+		if _, err := s.node.Put(ctx, warmlog.PutOptions{}, event, change); !errors.Is(err, warmlog.ErrConflict) {
+			return err
+		}
+		return s.append(ctx, name, version, id, body) // that writer can be an earlier request with this id
+	}
+	next, err := s.find(ctx, name, version+1)
+	if err == nil && (next == nil || string(next.Property("id")) != id) {
+		return errVersion
+	}
+	return err
 }
 
 func (s *server) list(w http.ResponseWriter, r *http.Request) {
-	for version := uint64(1); ; version++ {
-		event, err := s.find(r.Context(), r.PathValue("name"), version)
-		if err != nil {
-			log.Print(err)
-			panic(http.ErrAbortHandler) // the client must not take a part for the whole stream
+	if _, err := s.print(r.Context(), w, r.PathValue("name")); err != nil {
+		log.Print(err)
+		panic(http.ErrAbortHandler) // the client must not take a part for the whole stream
+	}
+}
+
+// print writes the events of a stream, and returns their number in decimal.
+func (s *server) print(ctx context.Context, w io.Writer, name string) (version []byte, _ error) {
+	for count := uint64(0); ; count++ {
+		event, err := s.find(ctx, name, count+1)
+		if event == nil || err != nil {
+			return fmt.Append(nil, count), err
 		}
-		if event == nil {
-			return
-		}
-		fmt.Fprintf(w, "%d %q\n", version, event.Body())
+		fmt.Fprintf(w, "%d %q\n", count+1, event.Body())
 	}
 }
 
