@@ -160,6 +160,11 @@ func (h tablesHost) IsCopying() bool                        { return !h.readOnly
 func (h tablesHost) Refresh(ctx context.Context) error      { return h.refresh(ctx) }
 func (h tablesHost) NextOffset(q *consumequeue.Queue) int64 { return h.nextOffset(q) }
 
+// MayLackQueues counts an empty slave only if it has had tables. Any other cannot tell whether its master is empty.
+func (h tablesHost) MayLackQueues() bool {
+	return h.IsCopying() && (len(h.log.Segments()) == 0 && h.HasTables() || !h.IsNumbered())
+}
+
 func (h tablesHost) Limits() keyvalue.Limits {
 	l := keyvalue.Limits(h.options.Tables)
 	l.MaxKeys = cmp.Or(l.MaxKeys, cmp.Or(h.threshold.Memory().Limit, assumedMemory)/memoryPerKey)

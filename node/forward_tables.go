@@ -60,7 +60,10 @@ func (c *ownChanges) raise(end int64) {
 func (f forStore) AwaitOwnChanges(ctx context.Context) error {
 	n := f.node
 	end := n.changes.end.Load()
-	if end == nil || *end <= parts.Of(n.store).Log.Max() {
+	visible := parts.Of(n.store).Log.Max()
+	// A node with an empty disk would otherwise show empty tables until its master has welcomed it.
+	isNew := visible == 0 && n.calls.Forwards && !n.replication.IsMaster()
+	if !isNew && (end == nil || *end <= visible) {
 		return nil
 	}
 	if err := n.Sync(ctx); err != nil {

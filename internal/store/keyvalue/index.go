@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"maps"
 	"math"
+	"slices"
+	"strings"
 
 	"github.com/tidwall/btree"
 
@@ -90,8 +92,14 @@ func newIndex() *index {
 
 // snapshot returns a copy of the keys and holes that later changes leave alone. Both trees share their unchanged nodes.
 func (x *index) snapshot() *index {
-	return &index{keys: x.keys.Copy(), holes: maps.Clone(x.holes), cursor: x.cursor, end: x.end}
+	return &index{
+		keys: x.keys.Copy(), holes: maps.Clone(x.holes), cursor: x.cursor, end: x.end, isIncomplete: x.isIncomplete,
+	}
 }
+
+// isSettled reports whether the index is certainly that of a whole table. One without records can also be that of a
+// slave which has deleted its log to start over.
+func (x *index) isSettled() bool { return x.next > 0 && !x.isIncomplete }
 
 // holeOf returns the newest hole that may concern a key, or the zero slot.
 func (x *index) holeOf(key string) slot {
@@ -132,16 +140,46 @@ func (x *index) settle(u *update) slot {
 	return u.slot
 }
 
-// apply applies an update, and returns the former slot of its key.
-func (x *index) apply(u *update) (former slot) {
+// slots has the slots of keys. Both methods return the former one.
+type slots interface {
+	Set(key string, s slot) (slot, bool)
+	Delete(key string) (slot, bool)
+}
+
+// unsorted has the slots of an index that is being built. It returns no former ones.
+type unsorted map[string]slot
+
+func (m unsorted) Set(key string, s slot) (slot, bool) {
+	m[key] = s
+	return slot{}, false
+}
+
+func (m unsorted) Delete(key string) (slot, bool) {
+	delete(m, key)
+	return slot{}, false
+}
+
+func (m unsorted) loadInto(tree *btree.Map[string, slot]) {
+	all := make([]update, 0, len(m))
+	for key, s := range m {
+		all = append(all, update{key: key, slot: s})
+	}
+	slices.SortFunc(all, func(a, b update) int { return strings.Compare(a.key, b.key) })
+	for i := range all {
+		tree.Load(all[i].key, all[i].slot)
+	}
+}
+
+// apply applies an update to the index and its keys, and returns the former slot of its key.
+func (x *index) apply(keys slots, u *update) (former slot) {
 	x.end = max(x.end, u.physical+int64(u.size))
 	switch {
 	case u.key == "":
 		x.addHole(u.tag, u.slot)
 	case x.settle(u).state == absent:
-		former, _ = x.keys.Delete(u.key)
+		former, _ = keys.Delete(u.key)
 	default:
-		former, _ = x.keys.Set(u.key, u.slot)
+		former, _ = keys.Set(u.key, u.slot)
 	}
 	return former
 }

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"iter"
 	"strings"
+	"time"
 
+	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/store/record"
 	"github.com/warmlog/warmlog/message"
 )
@@ -18,25 +20,35 @@ type Entry struct {
 	Version Version `json:"version"`
 }
 
+// copyPoll is the time between two looks at a slave that still copies the values.
+const copyPoll = 10 * time.Millisecond
+
 // current returns a table whose index has the visible log, or nil if the table has no record.
+//
+// A slave that begins its copy in the middle of the log first knows no table at all, and then lacks values until it has
+// reached their copies. current waits for that, because a missing key would look like a deleted one.
 func (all *Tables) current(ctx context.Context, topic string) (*table, error) {
 	host := all.options.Host
 	for {
-		visible := all.log.Max()
-		if err := host.Refresh(ctx); err != nil || isEmpty(all.queueOf(topic)) {
+		if err := host.Refresh(ctx); err != nil {
 			return nil, err
 		}
-		t := all.ensure(topic)
-		err := t.catchUp(ctx)
-		switch {
-		case errors.Is(err, errOutdated):
-			continue
-		case err != nil || !t.isIncomplete() || !host.IsCopying():
-			return t, err
+		if isEmpty(all.queueOf(topic)) {
+			if !host.MayLackQueues() && isEmpty(all.queueOf(topic)) { // again: the slave may just have got them
+				return nil, nil
+			}
+		} else {
+			t := all.ensure(topic)
+			err := t.catchUp(ctx)
+			if errors.Is(err, errOutdated) {
+				continue
+			}
+			if err != nil || t.isSettled() || !host.IsCopying() {
+				return t, err
+			}
 		}
-		// A slave has begun its copy in the middle of the log, and lacks values until it has reached their copies.
-		if err := host.Await(ctx, func() bool { return all.log.Max() != visible || !host.IsCopying() }); err != nil {
-			return nil, fmt.Errorf("wait until this slave has copied table %q: %w", nameOf(topic), err)
+		if !wake.Pause(ctx, copyPoll) {
+			return nil, fmt.Errorf("wait until this slave has copied table %q: %w", nameOf(topic), ctx.Err())
 		}
 	}
 }
@@ -60,7 +72,9 @@ func (all *Tables) snapshot(ctx context.Context, topic string) (x *index, _ erro
 		if t == nil || err != nil {
 			return newIndex(), err
 		}
-		if x, _, err = t.snapshot(ctx); !errors.Is(err, errOutdated) {
+		x, _, err = t.snapshot(ctx)
+		hasStartedOver := err == nil && !x.isSettled() && all.options.Host.IsCopying()
+		if !errors.Is(err, errOutdated) && !hasStartedOver {
 			return x, err
 		}
 	}
@@ -77,7 +91,10 @@ func (all *Tables) Get(ctx context.Context, topic, key string) (Entry, error) {
 		if t == nil {
 			return Entry{Key: key}, ErrNotFound
 		}
-		s := t.confirmed(key)
+		s, isSettled := t.confirmed(key)
+		if !isSettled && all.options.Host.IsCopying() { // the slave has started over since
+			continue
+		}
 		e, err := t.read(ctx, key, s)
 		if !errors.Is(err, errOutdated) && !record.HasLeft(err) {
 			return e, err
@@ -116,17 +133,16 @@ func (t *table) read(ctx context.Context, key string, s slot) (e Entry, err erro
 }
 
 // readChange reads the record of a slot, and waits for its repair. With isCached it leaves the record in the page
-// cache: unlike an old message, an old value may be read again and again.
-func (all *Tables) readChange(ctx context.Context, topic, key string, s slot, isCached bool) (change, error) {
-	read := all.log.ReadRecord
+// cache.
+func (all *Tables) readChange(ctx context.Context, topic, key string, s slot, isCached bool) (_ change, err error) {
+	var v message.View
 	if isCached {
-		read = all.log.ReadCached
+		v, err = all.options.Records.Value(ctx, s.physical, s.size)
+	} else {
+		v, _, err = all.options.Records.At(ctx, s.physical, nil)
 	}
-	v, buf, err := read(s.physical, s.size, nil)
-	if err != nil || v.Check() != nil {
-		if v, _, err = all.options.Records.At(ctx, s.physical, buf); err != nil {
-			return change{}, err
-		}
+	if err != nil {
+		return change{}, err
 	}
 	c, ok := parse(v.Body())
 	isOther := !ok || string(v.Topic()) != topic || string(c.key) != key

@@ -125,14 +125,20 @@ func (t *table) load(ctx context.Context, holes map[tag]slot) (*index, error) {
 		x.isIncomplete, x.firstDefect = true, logMin-1
 		x.addHole(anyTag, slot{version: VersionAt(logMin - 1), physical: logMin - 1, state: lost})
 	}
+	// The log can have several changes for each key, and a hash table replaces a slot faster than the tree does.
+	latest := unsorted{}
 	r := replay{table: t, cursor: x.cursor, end: max(x.from, logMin), onDefect: x.addDefect}
 	r.apply = func(updates []update, next int64) {
 		for i := range updates {
-			x.apply(&updates[i])
+			x.apply(latest, &updates[i])
 		}
 		x.next = next
 	}
-	return x, r.run(ctx)
+	if err := r.run(ctx); err != nil {
+		return nil, err
+	}
+	latest.loadInto(x.keys)
+	return x, nil
 }
 
 // hasCopiedHole reports whether a hole is known from a copy.

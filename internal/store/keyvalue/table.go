@@ -25,11 +25,17 @@ type table struct {
 	usage usage
 }
 
-// confirmed returns the last change of a key that readers see.
-func (t *table) confirmed(key string) slot {
+// confirmed returns the last change of a key that readers see, and the result of [index.isSettled].
+func (t *table) confirmed(key string) (_ slot, isSettled bool) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	return t.index.find(key)
+	return t.index.find(key), t.index.isSettled()
+}
+
+func (t *table) isSettled() bool {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.index.isSettled()
 }
 
 // written returns the last change of a key in the log of a master. That may be the drop of the table.
@@ -71,7 +77,7 @@ func (t *table) advance(updates []update, next int64) {
 	used := t.usage
 	for i := range updates {
 		u := &updates[i]
-		former := t.index.apply(u)
+		former := t.index.apply(t.index.keys, u)
 		if pending, isPending := t.pending[u.key]; isPending {
 			if pending.physical > u.physical {
 				continue

@@ -25,6 +25,8 @@ type Host interface {
 	Term() int64
 	// IsCopying reports whether the store is a writable slave, whose log a master continues.
 	IsCopying() bool
+	// MayLackQueues reports whether such a slave may not know yet which queues its master has.
+	MayLackQueues() bool
 	// Refresh dispatches the visible log. It fails if the store is closed.
 	Refresh(context.Context) error
 	// Await is that of parts.Reads.

@@ -9,6 +9,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/topicwatch"
 	"github.com/warmlog/warmlog/internal/store/record"
 )
@@ -120,7 +121,16 @@ func (w *watch) emitState(ctx context.Context) error {
 
 // seek moves the cursor to the first change after the version of the caller.
 func (w *watch) seek(ctx context.Context) (err error) {
-	if err := w.all.options.Host.Refresh(ctx); err != nil {
+	// The version can be from another node. A slave may first have to copy a drop, or delete segments, before it.
+	host := w.all.options.Host
+	for host.IsCopying() && w.all.log.Max() < int64(w.after) && err == nil {
+		wake.Pause(ctx, copyPoll)
+		err = cmp.Or(ctx.Err(), host.Refresh(ctx))
+	}
+	if err == nil {
+		_, err = w.all.current(ctx, w.topic)
+	}
+	if err != nil {
 		return err
 	}
 	if w.queue = w.all.queueOf(w.topic); w.queue != nil {

@@ -1,12 +1,13 @@
 // Package record reads single records of a store and verifies them. It serves every reader but the pulls of package
 // getmessage, which map resident records, and the scans of the log.
 //
-// It reads with system calls, and touches no mapped page of the log. It applies no trims: see package view.
+// It reads with system calls, and only [Source.Value] touches mapped pages of the log. It applies no trims: see package view.
 //
 // Invariant: a record is given up only after its queue entry was rebuilt, and after a wait for its repair.
 package record
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/files/framing"
+	"github.com/warmlog/warmlog/internal/files/mapfile"
 	"github.com/warmlog/warmlog/internal/files/readahead"
 	"github.com/warmlog/warmlog/internal/store/rewinds"
 	"github.com/warmlog/warmlog/message"
@@ -76,6 +78,33 @@ func (s *Source) At(ctx context.Context, off int64, buf []byte) (message.View, [
 	return v, buf, cmp.Or(failed, markAwaited(err, isAwaited))
 }
 
+// Value is [Source.At] for a record with a known size, in a new buffer. It is for records that are read again and again
+// in any order, so it leaves them in the page cache. It copies a resident one without a system call, in half the time.
+func (s *Source) Value(ctx context.Context, off int64, size int32) (message.View, error) {
+	buf := s.copyResident(off, int64(size))
+	if buf == nil {
+		_, buf, _ = s.Log.ReadCached(off, size, nil) // At gets the error
+	}
+	if v, ok := decodeAt(buf, off); ok {
+		return v, nil
+	}
+	v, _, err := s.At(ctx, off, nil)
+	return v, err
+}
+
+// copyResident returns some bytes of the log, or nil unless they are known to be in the page cache.
+func (s *Source) copyResident(off, size int64) (copied []byte) {
+	base, data, mapping, err := s.Log.Map(off)
+	if err != nil {
+		return nil
+	}
+	defer mapping.Release()
+	if at := off - base; at+size <= int64(len(data)) && (off >= s.Log.Fresh() || isInMemory(mapping, at, size)) {
+		_ = mapfile.Guard(func() { copied = bytes.Clone(data[at : at+size]) }) // the system call gets the error
+	}
+	return copied
+}
+
 // IsBlank reports whether bytes at a physical offset begin the blank at the end of their segment.
 func (s *Source) IsBlank(off int64, b []byte) bool {
 	if len(b) < framing.BlankSize {
@@ -107,9 +136,13 @@ func (s *Source) isResident(off int64) bool {
 		return false
 	}
 	defer mapping.Release()
-	presence, _ := mapping.Lookup(off-base, 1)
+	return isInMemory(mapping, off-base, 1)
+}
+
+func isInMemory(mapping pagecache.Mapping, at, size int64) bool {
+	presence, _ := mapping.Lookup(at, size)
 	if presence == pagecache.Unknown {
-		presence = mapping.Query(off-base, 1).Presence
+		presence = mapping.Query(at, size).Presence
 	}
 	return presence == pagecache.InMemory
 }

@@ -111,7 +111,8 @@ func (r *run) isLiveTopic(topic string) bool {
 		topic = trim.HalfTopic
 	}
 	isHeld := r.options.Work != nil && r.options.Work.IsHeld(topic)
-	return topic != work.JournalTopic && !isHeld && !consumequeue.IsTable(topic)
+	isTable := consumequeue.IsTable(topic) && r.options.Tables.IsUsed()
+	return topic != work.JournalTopic && !isHeld && !isTable
 }
 
 // findKeeper returns a topic that counts, and shows a message below a physical offset, or "". It begins with the queue
