@@ -48,6 +48,8 @@ func (o *operation) run(ctx context.Context) (err error) {
 		return err
 	case operate.ListTopics:
 		return o.listTopics(ctx)
+	case operate.ListTables, operate.ReadKeys:
+		return o.readTables(ctx)
 	case operate.Promote:
 		return n.Promote(ctx, o.Force)
 	case operate.TopicDescribe, operate.TopicCreate, operate.TopicChange, operate.TopicDelete:

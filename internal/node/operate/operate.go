@@ -14,6 +14,7 @@ import (
 	"github.com/warmlog/warmlog/internal/node/groupstate"
 	"github.com/warmlog/warmlog/internal/node/purge"
 	"github.com/warmlog/warmlog/internal/node/workqueue"
+	"github.com/warmlog/warmlog/kv"
 	"github.com/warmlog/warmlog/progress"
 )
 
@@ -25,7 +26,9 @@ const (
 	State      Op = "state"
 	Lags       Op = "lags"
 	ListTopics Op = "list-topics"
-	Promote    Op = "promote" // with Force
+	ListTables Op = "list-tables"
+	ReadKeys   Op = "read-keys" // with Keys
+	Promote    Op = "promote"   // with Force
 )
 
 // For these requests the node makes calls that take effect exactly once, or that only read.
@@ -70,6 +73,7 @@ type Request struct {
 	Queues *int32         `json:"queues,omitempty"`
 	MaxAge *time.Duration `json:"maxAge,omitempty"`
 	Trim   *purge.Request `json:"trim,omitempty"`
+	Keys   KeyQuery       `json:"keys,omitzero"`
 }
 
 // Answer is the result of a request.
@@ -88,6 +92,8 @@ type Answer struct {
 	Plan      purge.Plan             `json:"plan,omitzero"`
 	Retention purge.Retention        `json:"retention,omitzero"`
 	Letters   []workqueue.DeadLetter `json:"letters,omitempty"` // the next ones; none at the end of the list
+	Tables    []kv.Info              `json:"tables,omitempty"`
+	Keys      KeyPage                `json:"keys,omitzero"`
 }
 
 // Topic is a node.Topic without its metadata.
