@@ -90,6 +90,11 @@ func (r *messageReader) next() (message.Message, error) {
 				": timers, receipts and settings are valid in their own store only")
 			continue
 		}
+		if errors.Is(err, errTableRecord) {
+			r.noteOnce("is skipped, as are all records of tables: their versions are valid in their own store only; " +
+				"backup copies a store with its tables")
+			continue
+		}
 		if err == nil && r.json && bytes.Contains(line, []byte(`"`+message.PropMultiQueueOffs+`":`)) {
 			r.noteOnce("is also in light message queues, which do not get the copy; cat prints it once for each " +
 				"queue, and once with --log")

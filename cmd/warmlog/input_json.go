@@ -14,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -49,6 +50,9 @@ type lineJSON struct {
 // errJournal is the result of a line that cat has printed for a record of the journal.
 var errJournal = errors.New("a record of the journal")
 
+// errTableRecord is the result of a line that cat has printed for a record of a table.
+var errTableRecord = errors.New("a record of a table")
+
 // dropTopic is the command that leaves the place of a line of cat to the flags.
 const dropTopic = `jq -c 'del(.topic, .queue)'`
 
@@ -64,6 +68,8 @@ func parseMessage(m *message.Message, line []byte) error {
 	switch {
 	case isCopy && m.Topic == warmlog.JournalTopic:
 		return errJournal
+	case isCopy && consumequeue.IsTable(m.Topic):
+		return errTableRecord
 	case isCopy && given != "" && m.Topic != given:
 		// The user wants to move the message, as for a dead letter. Taking the flag for a default would double it.
 		return fmt.Errorf("%w: cat has printed the line for topic %.300q, but --topic is %q; "+

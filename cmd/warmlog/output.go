@@ -136,7 +136,8 @@ func (w escapingWriter) Write(text []byte) (int, error) {
 // printf prints text. A failed write to standard output shows at the flush.
 func printf(w io.Writer, format string, args ...any) { _, _ = fmt.Fprintf(w, format, args...) }
 
-// printTable prints rows as JSON lines, or as a table below a head whose words are separated by tabs.
+// printTable prints rows as JSON lines, or as a table below a head whose words are separated by tabs. Without a
+// head, the rows continue a table.
 func printTable[T any](a *app, head string, rows []T, cells func(T) []string) error {
 	if a.json {
 		for _, row := range rows {
@@ -147,7 +148,9 @@ func printTable[T any](a *app, head string, rows []T, cells func(T) []string) er
 		return nil
 	}
 	w := tabwriter.NewWriter(a.out, 0, 8, 2, ' ', 0)
-	printf(w, "%s\n", head)
+	if head != "" {
+		printf(w, "%s\n", head)
+	}
 	for _, row := range rows {
 		line := cells(row)
 		for i := range line {

@@ -17,7 +17,8 @@ func (a *app) restore() *cobra.Command {
 		Long: `restore makes a store from the archive at LOCATION, which is written as for serve --archive.
 Started with the same --archive, the store serves the archived messages at their offsets,
 and its queues continue after them. It has the topics, groups and consumer offsets of the
-last upload. An archive is no backup: restore lists what the store lacks.
+last upload, and the tables of package kv. An archive is no backup: restore lists what the
+store lacks.
 
 A group whose offset is beyond the restored messages continues at the end of the queue. A
 group that pops continues at its saved offset, and a work queue of an embedded node begins
@@ -34,11 +35,11 @@ shows the possible times, which reach back for the grace of the archive. They ar
 of the bucket, and S3 has them in whole seconds. A time is written as for find. A running
 broker goes on to delete old states, so start the restored store soon.
 
-DIR is a new or empty directory. restore checks that the objects exist, but reads no messages,
-and changes nothing in the archive. If it is interrupted, DIR is empty, or has the folder
-.restoring and does not open. Restore only the master, and give the other brokers empty
-directories: the steps are in docs/backup.md#from-an-archive. A copy made by backup needs no
-restore.`,
+DIR is a new or empty directory. restore checks that the objects exist, but reads only the
+values of tables, and changes nothing in the archive. If it is interrupted, DIR is empty, or
+has the folder .restoring and does not open. Restore only the master, and give the other
+brokers empty directories: the steps are in docs/backup.md#from-an-archive. A copy made by
+backup needs no restore.`,
 		Example: `  warmlog restore s3://logs/broker-a /data/store
   warmlog serve /data/store --archive 's3://logs/broker-a?max-age=90d'
   warmlog restore s3://logs/broker-a /data/before --at '2h ago'`,
@@ -72,6 +73,9 @@ restore.`,
 func (a *app) printRestored(dir string, r *offline.Restored) {
 	printf(a.out, "%s has %d archived messages in %s, and %s of groups\n", printable(dir),
 		r.Messages, plural(r.Queues, "queue", "queues"), plural(r.Offsets, "offset", "offsets"))
+	if r.Keys != 0 {
+		printf(a.out, "its tables have %s\n", plural(int(r.Keys), "key", "keys"))
+	}
 	printf(a.out, "restored from %s, as of %s\n\nit lacks\n", r.Head, formatTime(r.Written))
 	for _, line := range r.Lacks {
 		printf(a.out, "    %s\n", escaped(line))

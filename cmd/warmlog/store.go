@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -30,7 +31,8 @@ func (a *app) read(ctx context.Context, dir string, o warmlog.Options, use func(
 	if result != nil && !errors.Is(result, errReported) {
 		return result
 	}
-	if hasOlderArchive(store) && a.running.Name() != "inspect" { // which shows the archive itself
+	// inspect shows the archive itself, and the log has all values of tables.
+	if hasOlderArchive(store) && !slices.Contains([]string{"inspect", "tables"}, a.running.Name()) {
 		a.note("this covers only the local log; older messages are in the archive, " +
 			"which cat, inspect and verify read by its location")
 	}

@@ -300,6 +300,9 @@ a topic that does not exist.
 		Example: `  warmlog topics delete orders --broker 127.0.0.1:10911`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := refuseTable(args[0]); err != nil { // the deletion would drop the table
+				return err
+			}
 			return a.useGroup(cmd, &f, func(c target) error {
 				_, err := c.describeTopic(args[0])
 				if err := deleteFound(err, func() error { return c.deleteTopic(args[0]) }); err != nil {

@@ -63,6 +63,9 @@ time such as '2h ago' then also select the messages that qualify by now.`,
 			if err != nil {
 				return misuse{err}
 			}
+			if err := refuseTable(request.Topic); err != nil {
+				return err
+			}
 			a.noteReading("before", f.before)
 			var result *purge.Result
 			switch {
