@@ -55,15 +55,20 @@ type collector struct {
 	laggers  []Lagger
 	node     *replication.Node // nil: no replication
 	view     *router.View      // of the first Lagger that is a node or a broker; nil: none
+	exposed  []string          // the tables whose keys and values a page shows
 	activity *activity
 }
 
 func newCollector(store *warmlog.Store, laggers []Lagger) *collector {
 	c := &collector{store: store, activity: newActivity()}
 	for _, l := range laggers {
-		if r, ok := l.(replicas); ok {
-			c.node = r.node
-		} else if l != nil {
+		switch l := l.(type) {
+		case nil:
+		case replicas:
+			c.node = l.node
+		case exposedTables:
+			c.exposed = append(c.exposed, l...)
+		default:
 			c.laggers = append(c.laggers, l)
 		}
 		c.view = cmp.Or(c.view, viewOf(l))
@@ -131,6 +136,8 @@ var descs = func() map[string]*prometheus.Desc {
 	add("deduplication_keys", "Unique keys that the store remembers.")
 	add("deduplication_duplicates_total", "Messages that were not stored, because their unique key was taken.")
 	add("deduplication_window_seconds", "Time for which all unique keys are known.")
+	add("table_keys", "Keys in all tables. Absent in a store without tables.")
+	add("table_size_bytes", "Bytes of the records with the present values of those keys.")
 	add("archive_lag_bytes", "Bytes of the visible log that the archive lacks.")
 	add("archive_lag_seconds", "Time for which the oldest of those messages has waited for its upload.")
 	add("archive_objects", "Objects with messages in the archive.")
@@ -199,6 +206,9 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 	}
 	s.store(c.store)
 	s.activity(c.activity)
+	if tables, err := c.describeTables(context.Background()); err == nil { // the page reports the error
+		s.tables(tables)
+	}
 	if c.node != nil {
 		s.replication(c.node.Status())
 	}

@@ -17,4 +17,7 @@
 // page cache. For the table of topics it visits each queue, and reads up to 40 KiB of queue entries for each row. At a
 // slave it also reads the state of work queues from the log. The time to catch up is estimated from the updates, so it
 // is unknown in the first ones.
+//
+// If the store has tables, a scrape and an update visit each queue once more. Values are read only on request, with
+// [ExposeTables], and stay in the page cache like those of any other read of a table.
 package metrics

@@ -22,11 +22,14 @@ const maxScrapes = 4 // at a time; more get status 503
 
 // Handler serves these paths, without authentication:
 //
-//   - / is a page with throughput, lag, jobs, topics, replication, disk, and the residency of the log. With a
+//   - / is a page with throughput, lag, jobs, topics, tables, replication, disk, and the residency of the log. With a
 //     *node.Node or a *broker.Broker among the Laggers, it shows which node each group reads from, and why. Its links
 //     are relative, so it works behind [http.StripPrefix].
-//   - /status.json has the data of the page, with the 12 largest lags, work queues and topics. The parameter rows
-//     selects up to 200 of each, and filter those with a text in their group, topic or node, or with a role or reason.
+//   - /status.json has the data of the page, with the 12 largest lags, work queues, topics and tables. The parameter
+//     rows selects up to 200 of each, and filter those with a text in their name, group, topic or node, or with a role
+//     or reason.
+//   - /keys.json has up to 50 keys of a table, each with the first KiB of its value, escaped as in Go. Its parameters
+//     are table, prefix and after. It has status 403 unless [ExposeTables] names the table.
 //   - /metrics has the metrics of a [Collector], of the process, and of each Lagger that is a [prometheus.Collector].
 //   - /healthz has status 503 if the store is closed, a condition refuses appends, or a master lacks disk space,
 //     slaves or its lease, or is starting. Otherwise it has 200, also at a slave without a master, which still serves
@@ -50,6 +53,7 @@ const maxScrapes = 4 // at a time; more get status 503
 // up to 2,048 of them.
 func Handler(store *warmlog.Store, laggers ...Lagger) http.Handler {
 	h := &handler{collector: newCollector(store, laggers), began: time.Now(), busy: make(chan struct{}, 1)}
+	h.listing = make(chan struct{}, 1)
 	h.histories, h.workers = histories{}, new(workgroups.Lister)
 	if h.view != nil {
 		h.workers = h.view.Workers
@@ -66,6 +70,7 @@ func Handler(store *warmlog.Store, laggers ...Lagger) http.Handler {
 	mux.HandleFunc("GET /healthz", h.serveHealth)
 	mux.Handle("GET /readyz", probe.Readiness(h.readiness))
 	mux.HandleFunc("GET /status.json", h.serveStatus)
+	mux.HandleFunc("GET /keys.json", h.serveKeys)
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
 		w.Header().Set("Content-Security-Policy", "default-src 'none'; connect-src 'self'; img-src data:; script-src 'unsafe-inline'; style-src 'unsafe-inline'")
@@ -76,8 +81,9 @@ func Handler(store *warmlog.Store, laggers ...Lagger) http.Handler {
 
 type handler struct {
 	*collector
-	began time.Time
-	busy  chan struct{} // has an element while a status is built
+	began   time.Time
+	busy    chan struct{} // has an element while a status is built
+	listing chan struct{} // has an element while keys of a table are read
 
 	workers   *workgroups.Lister
 	histories histories // guarded by busy

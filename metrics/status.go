@@ -47,7 +47,8 @@ type status struct {
 	Voters []replication.Voter `json:",omitempty"`
 
 	Topics topicList
-	Jobs   *jobList `json:",omitempty"` // absent: there is no work queue
+	Jobs   *jobList   `json:",omitempty"` // absent: there is no work queue
+	Tables *tableList `json:",omitempty"` // absent: there is no table
 	Limits storeLimits
 	// Oldest says in a sentence what keeps the oldest segment. A read-only store does not know that.
 	Oldest string `json:",omitempty"`
@@ -141,6 +142,7 @@ func (h *handler) status(ctx context.Context, wanted selection) *status {
 	h.addConsumers(ctx, s, workers, wanted)
 	h.addJobs(ctx, s, workers, wanted)
 	h.addTopics(ctx, s, wanted)
+	h.addTables(ctx, s, wanted)
 	return s
 }
 
