@@ -9,6 +9,7 @@
 //     with it.
 //   - Jobs that workers share and acknowledge one by one: [github.com/warmlog/warmlog/group].
 //   - Delivery at a later time: [github.com/warmlog/warmlog/schedule].
+//   - State beside the messages, such as sessions: [github.com/warmlog/warmlog/kv].
 //   - A replicated log without consumer groups: [github.com/warmlog/warmlog/replication].
 //   - A broker for RocketMQ's clients: [github.com/warmlog/warmlog/broker], or the command warmlog serve. For tests of
 //     such clients: [github.com/warmlog/warmlog/warmlogtest].

@@ -46,9 +46,10 @@ const (
 
 	// KeptJournal: a segment exceeds a limit, but stays because it has waiting messages or the state of work queues.
 	// The master must first copy those to the end of the log, into the internal topic [JournalTopic]. The segment then
-	// waits for the slaves that lack the copies, and for an absent one at most an hour.
+	// waits for the slaves that lack the copies, and for an absent one at most an hour. The values of tables are copied
+	// likewise, but for a limit of size or disk only while they take less than half of the log.
 	// Remedy: Free space for the copies. At a slave, check the master. The scheduler makes the copies, so a program
-	// that has used timers or work queues must still call "schedule.Open".
+	// that has used timers or work queues must still call "schedule.Open". For tables, delete keys or raise the limit.
 	KeptJournal = "kept-journal"
 
 	// KeptShared: the disk is above Retention.DeleteAbove, but deleting segments frees no space, so retention has

@@ -19,10 +19,11 @@ import (
 // Retention selects the messages to delete. All topics share one log, which is deleted by whole segments, the oldest
 // first. Queue and index files follow the log. The zero value sets no limit and refuses no message.
 //
-// Once a store has deleted a topic or queue, or has used [Store.Trim], TrimConsumed or a limit of a topic, it also
-// deletes the oldest segment when no queue has a message in it any more. If that is the segment which is being written,
-// it goes only if the disk is full, or has less free space than the segment takes. See
-// docs/retention.md#getting-the-disk-back for the other reasons why such a segment can stay.
+// Once a store has deleted a topic or queue, or has used [Store.Trim], TrimConsumed, a limit of a topic or a table of
+// package kv, it also deletes the oldest segment when no queue has a message in it any more. If that is the segment
+// which is being written, it goes only if the disk is full, or has less free space than the segment takes. See
+// docs/retention.md#getting-the-disk-back for the other reasons why such a segment can stay. No deletion takes the
+// present value of a key, because the master copies that first.
 //
 // The store logs "unread messages deleted" whenever a limit removes messages that a known group has not read, and
 // reports them to [Events]. It does not report a trim of your own, or a segment that the archive or a source still has.

@@ -140,8 +140,8 @@ func (t *Table) DeleteIf(ctx context.Context, key string, expected Version) erro
 // without a condition.
 //
 // One Put can have such changes for any tables, ordinary messages, and a commit. It stores all or none, so one wrong
-// version refuses the whole batch. Each version is compared with the state before the batch. Timers and work queues
-// refuse these messages.
+// version refuses the whole batch. Each version is compared with the state before the batch. The Results of
+// node.Node.Consume can have such messages, too, and a conflict then ends the loop. Timers and work queues refuse them.
 //
 // The master compares the versions after it has left out the duplicates. So a batch with PutOptions.UniqueKey can be
 // repeated, and then succeeds with its first places. Apart from its UniqueKey, do not change the message.

@@ -33,8 +33,7 @@
 //
 // An append can fail after its message is stored, which a node with Forward reports as [ErrUnknownOutcome]. To retry
 // without storing it twice, give the message a UniqueKey and set Options.Store.Deduplication, or pass the expected end
-// of its queue to [Node.Put]. docs/exactly-once.md describes both, and examples/stream and examples/eventstore use
-// them.
+// of its queue to [Node.Put]. docs/exactly-once.md describes both, and examples/stream uses the first.
 //
 // # Topics
 //

@@ -69,7 +69,7 @@ type Job struct {
 	Attempt int
 	// Results are messages that the handler wants to store. If it returns nil, they are appended in one atomic batch
 	// with the acknowledgement of the job, and so exactly once. They are never left out as duplicates. If they are
-	// invalid or exceed a segment, the attempt has failed.
+	// invalid, exceed a segment or change a table of package kv, the attempt has failed.
 	Results []*message.Message
 }
 

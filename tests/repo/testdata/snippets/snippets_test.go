@@ -32,6 +32,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/group"
 	"github.com/warmlog/warmlog/internal/testing/bubble"
+	"github.com/warmlog/warmlog/kv"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/metrics"
 	"github.com/warmlog/warmlog/node"
@@ -65,6 +66,7 @@ var (
 	// These belong to the store. They are nil for a fragment that calls schedule.Open.
 	scheduler *schedule.Scheduler
 	workers   *group.Group // "ann" has taken a job
+	stock     *kv.Table    // of the node: see fillStock
 
 	// The test opens a store or node with these afterwards.
 	options       warmlog.Options
@@ -111,6 +113,9 @@ var details = map[string]detail{
 	`"transfer-17"`:             {verify: func() { hasEnd(n.Store(), "accounts", 2) }},
 	`{ExpectedEnd: &version}`:   {verify: func() { hasEnd(n.Store(), "events", 1) }},
 	`results.Add(`:              {verify: func() { hasEnd(n.Store(), "invoices", 10) }},
+	`sessions.List(`:            {output: "eu/ann online <nil>\n"},
+	`stock.SetMessage(`:         {prepare: fillStock, verify: func() { hasEnd(n.Store(), "orders", 11) }},
+	`stock.Watch(`:              {prepare: fillStock, output: "true book\n"},
 	`store.FindByKey(`:          {output: "paid\n"},
 	`Offset: 7, Advance: true}`: {output: "7 orders\n8 orders\n9 orders\n"},
 	`"orders", 0, 5000)`:        {prepare: func() { fill(store, "orders", 5000, nil) }},
@@ -127,6 +132,13 @@ var details = map[string]detail{
 		check(store.Trim(ctx, "orders", 0, 8))
 		time.Sleep(30 * time.Second) // for a check of retention
 	}},
+}
+
+func fillStock() {
+	stock, err = kv.Open(n.Store(), "stock")
+	check(err)
+	_, err = stock.Set(ctx, "book", []byte("available"))
+	check(err)
 }
 
 // setUp gives the variables their values.
