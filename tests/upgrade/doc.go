@@ -36,6 +36,7 @@
 //	credentials_linux_test.go     the same for a group without a secret, which then gets one
 //	embedded_linux_test.go        the same for embedded nodes; archives, trims and deletions between releases
 //	recognition_linux_test.go     the last release does not take a new node for an old one
+//	tables_linux_test.go          tables wait for the upgrade of a group, and then shut out the last release
 //	examples_test.go              the examples of the last release compile
 //
 // # After a release

@@ -19,7 +19,7 @@ func wantNewer(t *testing.T, err error, path string) {
 	t.Helper()
 	if !errors.Is(err, warmlog.ErrUnsupported) || errors.Is(err, warmlog.ErrCorrupt) {
 		t.Errorf("got %v, want a refusal", err)
-	} else if text := err.Error(); !strings.Contains(text, path+": version 4") || !strings.Contains(text, "newer") {
+	} else if text := err.Error(); !strings.Contains(text, path+": version 5") || !strings.Contains(text, "newer") {
 		t.Errorf("the error does not name the file and its version: %v", err)
 	}
 }
@@ -32,10 +32,10 @@ func TestFilesOfLaterReleasesAreRefused(t *testing.T) {
 		times    int
 	}
 	storetest.Each(t, map[string]change{
-		"state":             {"state", "warmlog2", "warmlog4", -1},
-		"one slot of state": {"state", "warmlog2\x00", "warmlog4\x01", 1}, // the later release died while it migrated
-		"tombstones":        {"deleted", `"version":1`, `"version":4`, 1},
-		"epochs":            {"replication", `"version":1`, `"version":4`, 1},
+		"state":             {"state", "warmlog2", "warmlog5", -1},
+		"one slot of state": {"state", "warmlog2\x00", "warmlog5\x01", 1}, // the later release died while it migrated
+		"tombstones":        {"deleted", `"version":1`, `"version":5`, 1},
+		"epochs":            {"replication", `"version":1`, `"version":5`, 1},
 	}, func(t *testing.T, c change) {
 		f := unpack(t, "34fa308-broker")
 		storetest.Must(t, os.RemoveAll(f.Index())) // it takes long to compare
@@ -59,7 +59,7 @@ func TestFilesOfLaterReleasesAreRefused(t *testing.T) {
 
 func TestBookmarkOfLaterReleaseIsRefused(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "bookmark")
-	storetest.Must(t, os.WriteFile(path, []byte(`{"version":4,"position":{}}`), 0o644))
+	storetest.Must(t, os.WriteFile(path, []byte(`{"version":5,"position":{}}`), 0o644))
 	_, err := progress.OpenBookmark[int64](path, nil)
 	wantNewer(t, err, path)
 }

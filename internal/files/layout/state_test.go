@@ -1,6 +1,7 @@
 package layout
 
 import (
+	"bytes"
 	"errors"
 	"os"
 	"path/filepath"
@@ -91,5 +92,39 @@ func TestStateNeedsNoSpaceOnceItIsThere(t *testing.T) {
 	must(errors.Join(f.SetWatermark(1), change(2), change(3)))
 	if st, err := os.Stat(path); err != nil || st.Size() != first.Size() {
 		t.Errorf("it grew from %d bytes to %d: %v", first.Size(), st.Size(), err)
+	}
+}
+
+// Format 3 itself means that a store is archived. Format 4 needs a flag for that, in each slot.
+func TestFormatOfTablesKeepsWhetherAStoreIsArchived(t *testing.T) {
+	archive, addTable := (*StateFile).SetArchived, (*StateFile).SetHasTables
+	for name, steps := range map[string][]func(*StateFile) error{
+		"no archive": {addTable}, "archive first": {archive, addTable}, "table first": {addTable, archive},
+	} {
+		path := filepath.Join(t.TempDir(), "warmlog", "state")
+		for _, step := range steps {
+			f, _, err := OpenState(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := errors.Join(step(f), f.Close()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		whole, err := os.ReadFile(path)
+		if err != nil || bytes.Count(whole, []byte("warmlog4")) != 2 {
+			t.Fatalf("%s: a slot lacks format 4: %v", name, err)
+		}
+		want := State{HasTables: true, Archived: len(steps) == 2}
+		for slot := range 2 {
+			corrupt := bytes.Clone(whole)
+			corrupt[slot*sector+17] ^= 4
+			if err := os.WriteFile(path, corrupt, 0o644); err != nil {
+				t.Fatal(err)
+			}
+			if got, err := ReadState(path); err != nil || got != want {
+				t.Errorf("%s, without slot %d: %+v, %v, want %+v", name, slot, got, err, want)
+			}
+		}
 	}
 }
