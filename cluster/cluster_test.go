@@ -219,12 +219,9 @@ func TestLongerListGrowsTheGroup(t *testing.T) {
 				p.open()
 			}
 			want = append(want, all[size-1].send(list[size-1], 2)...)
-			master := all[:size].settled()[0]
-			waitfor.Equal(t, "the voters", size, func() int {
-				lacksVote := func(v replication.Voter) bool { return !v.Votes }
-				return len(slices.DeleteFunc(master.Replication().Voters(), lacksVote))
-			})
-			if acks := master.Replication().Acks(); acks != size/2 {
+			group := all[:size].settled()
+			group.awaitVotes()
+			if acks := group[0].Replication().Acks(); acks != size/2 {
 				t.Errorf("appends at %d nodes wait for %d slaves", size, acks)
 			}
 		}

@@ -57,9 +57,7 @@ func (m mishap) strike(all peers, call func(context.Context) error, between func
 		all[0].cut(reset, all[1])
 	} else {
 		all[0].cut(reset, all[1:]...)
-		waitfor.True(t, "the next master", func() bool {
-			return all[1].Status().Role == node.Master || all[2].Status().Role == node.Master
-		})
+		all[1:].awaitMaster()
 	}
 	if between != nil && (m.staysMaster || m.caller == 0) {
 		between(all[2])
@@ -120,6 +118,8 @@ var callCases = map[string]callCase{
 				}
 			}
 	},
+	"compare-and-set":                  compareAndSet,
+	"value with a result and a commit": valueWithResult,
 	"creation of a topic": func(t *testing.T, p *peer) (func(context.Context) error, func()) {
 		create := func(ctx context.Context) error { return p.CreateTopic(ctx, node.Topic{Name: "new", Queues: 3}) }
 		return create, func() {
@@ -351,12 +351,7 @@ func TestErrorTellsWhetherTheOutcomeIsUnknown(t *testing.T) {
 
 func TestOutcomeIsUnknownOnceTheLogHasMovedOn(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
-		all := newPeers(t, 3)
-		for _, p := range all {
-			p.options.Node.Store.SegmentSize = 64 << 10
-			p.options.Node.Store.Retention = warmlog.Retention{MaxBytes: 128 << 10, Interval: time.Second}
-		}
-		all = all.open().settled()
+		all := openThreeSmall(t)
 		err := mishaps["answer lost with the connection"].strike(all, func(ctx context.Context) error {
 			_, err := all[1].Append(ctx, text("once"))
 			return err

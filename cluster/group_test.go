@@ -17,6 +17,7 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/node"
+	"github.com/warmlog/warmlog/replication"
 )
 
 func TestMain(m *testing.M) {
@@ -101,6 +102,17 @@ func (all peers) settled() peers {
 		waitfor.Call(t, "the node", p.Sync)
 	}
 	return slices.Concat(all[master:], all[:master])
+}
+
+// awaitVotes waits until each node knows of a vote for each node. A node with an empty disk gets one after a while.
+func (all peers) awaitVotes() {
+	lacksVote := func(v replication.Voter) bool { return !v.Votes || !v.Answers }
+	for _, p := range all {
+		p.t.Helper()
+		waitfor.Equal(p.t, "the voters", len(all), func() int {
+			return len(slices.DeleteFunc(p.Replication().Voters(), lacksVote))
+		})
+	}
 }
 
 // cut sets a fault in both directions between a node and some others.
