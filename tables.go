@@ -157,8 +157,13 @@ func (s *Store) confirmConflict(r *replicas, conflict error) (wait func(context.
 type tablesHost struct{ inner }
 
 func (h tablesHost) IsCopying() bool                        { return !h.readOnly && h.Role() == getmessage.Slave }
-func (h tablesHost) Refresh(ctx context.Context) error      { return h.refresh(ctx) }
 func (h tablesHost) NextOffset(q *consumequeue.Queue) int64 { return h.nextOffset(q) }
+
+func (h tablesHost) Refresh(ctx context.Context) error {
+	err := h.refresh(ctx)
+	h.dispatch.CompleteDeletions()
+	return err
+}
 
 // MayLackQueues counts an empty slave only if it has had tables. Any other cannot tell whether its master is empty.
 func (h tablesHost) MayLackQueues() bool {

@@ -34,7 +34,7 @@ func (all *Tables) current(ctx context.Context, topic string) (*table, error) {
 			return nil, err
 		}
 		if isEmpty(all.queueOf(topic)) {
-			if !host.MayLackQueues() && isEmpty(all.queueOf(topic)) { // again: the slave may just have got them
+			if !all.mayLack(topic) && isEmpty(all.queueOf(topic)) { // again: the slave may just have got them
 				return nil, nil
 			}
 		} else {
@@ -51,6 +51,13 @@ func (all *Tables) current(ctx context.Context, topic string) (*table, error) {
 			return nil, fmt.Errorf("wait until this slave has copied table %q: %w", nameOf(topic), ctx.Err())
 		}
 	}
+}
+
+// mayLack reports whether a slave may still get the records of a table that has none. A slave that begins its copy
+// learns of the drops ahead of it, and gets no queues for those tables.
+func (all *Tables) mayLack(topic string) bool {
+	host := all.options.Host
+	return host.MayLackQueues() || host.IsCopying() && all.droppedAt(topic) > all.log.Max()
 }
 
 // snapshot returns a copy of the index with all dispatched records, and the index itself.

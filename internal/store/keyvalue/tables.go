@@ -27,7 +27,7 @@ type Host interface {
 	IsCopying() bool
 	// MayLackQueues reports whether such a slave may not know yet which queues its master has.
 	MayLackQueues() bool
-	// Refresh dispatches the visible log. It fails if the store is closed.
+	// Refresh dispatches the visible log, and completes the drops in it. It fails if the store is closed.
 	Refresh(context.Context) error
 	// Await is that of parts.Reads.
 	Await(ctx context.Context, ready func() bool) error
