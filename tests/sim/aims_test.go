@@ -76,10 +76,12 @@ func aimedSeeds(drill string) []uint64 {
 
 // seedsFor returns the seeds in which a planted bug must be found, the likeliest first.
 func seedsFor(b planted.Bug) []uint64 {
-	isOfCalls := slices.ContainsFunc(callBugs, func(other planted.Bug) bool { return other.Name == b.Name })
+	isSame := func(other planted.Bug) bool { return other.Name == b.Name }
 	switch drill, isGuarded := guards[b.Name]; {
-	case isOfCalls && *firstSeed == 0:
+	case slices.ContainsFunc(callBugs, isSame) && *firstSeed == 0:
 		return forwardingSeeds
+	case slices.ContainsFunc(tableBugs, isSame) && *firstSeed == 0:
+		return tableSeeds
 	case !isGuarded || *firstSeed > 0:
 		return seedRange(max(*firstSeed, 1), fullSeeds)
 	case drill != "":

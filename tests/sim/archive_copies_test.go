@@ -18,6 +18,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/archived"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/node"
 	"github.com/warmlog/warmlog/offline"
 	"github.com/warmlog/warmlog/tests/sim/internal/simrt"
@@ -38,6 +39,8 @@ type storeCopy struct {
 	// ends are those of the queues that it must have inherited, and kept the messages that it must still have.
 	ends map[queueName]int64
 	kept map[queueName][]placed
+	// inherited is the end of a log whose tables it must have.
+	inherited origin
 }
 
 type queueName struct {
@@ -77,6 +80,7 @@ func drillCopy(r *run, master, slave *machine) {
 	r.await(r.onlyLeader, goal{name: "flushes", check: flushArchive})
 	time.Sleep(a.Grace + a.Grace/2)
 	c.checkKept()
+	r.tables.checkCopy("the copy", c.store, c.inherited, r.leader().visibleEnd())
 	a.checkHeads()
 
 	c.end()
@@ -116,7 +120,7 @@ func (c *storeCopy) inherit(from *machine) {
 		}
 		c.ends[q] = b.end
 	}
-	c.skew = from.skew
+	c.skew, c.inherited = from.skew, from.serving.visibleEnd()
 }
 
 // fromBackup takes a backup, which may be so old at its start that the bucket no longer has its root.
@@ -169,9 +173,15 @@ func (c *storeCopy) fromArchive(*machine) {
 	if err != nil {
 		r.abort("restores", "%v", err)
 	}
-	if restored.Messages != head.Root.Messages() || restored.End != head.Root.End {
-		r.abort("restores", "the head has %d messages, but the restore reports %+v", head.Root.Messages(), restored)
+	messages := head.Root.Messages()
+	for _, table := range tableNames { // their records count as no messages
+		q := head.Root.Queues[archived.Name{Topic: consumequeue.TablePrefix + table}]
+		messages -= q.Next - q.First
 	}
+	if restored.Messages != messages || restored.End != head.Root.End {
+		r.abort("restores", "the head has %d messages, but the restore reports %+v", messages, restored)
+	}
+	c.inherited = r.leader().originOf(restored.End)
 	for _, q := range r.allQueues() {
 		c.ends[q] = head.Root.Queues[archived.Name{Topic: q.name, ID: q.id}].Next
 	}

@@ -216,6 +216,8 @@ func (a *archiving) checkRestore() {
 		r.abort("restores", "%v", err)
 	}
 	defer restored.Close()
+	end := r.leader().originOf(s.heads[0].Root.End)
+	r.tables.checkCopy("the restored store", restored, end, end)
 	for _, t := range r.topics {
 		for queue := range t.queues {
 			q := s.heads[0].Root.Queues[archived.Name{Topic: t.name, ID: queue}]

@@ -20,7 +20,7 @@ func (m *machine) takeBackup() {
 	if p == nil {
 		return
 	}
-	began := time.Now()
+	began, first := time.Now(), p.visibleEnd()
 	ends := map[*topic][]int64{}
 	for _, t := range r.topics {
 		for queue := range t.queues {
@@ -44,7 +44,7 @@ func (m *machine) takeBackup() {
 	m.backup, m.backupLog = dir, p.lineageOf(p.logEnd())
 	isCorrupt := r.round.hasCorruption && r.round.damaged == m
 	if r.judges("backup", isCorrupt || !r.isSafeAt(m, began) || !r.isSafeAt(m, time.Now())) {
-		m.checkBackup(ends)
+		m.checkBackup(ends, first, p.visibleEnd())
 		m.checkBackupTopics(p.endRead(asked))
 	}
 }
@@ -60,7 +60,8 @@ func (m *machine) checkBackupTopics(asked time.Time) {
 	check(os.RemoveAll(dir))
 }
 
-func (m *machine) checkBackup(ends map[*topic][]int64) {
+// checkBackup reads the backup of a node whose high watermark has moved from first to last meanwhile.
+func (m *machine) checkBackup(ends map[*topic][]int64, first, last origin) {
 	o := m.storeOptions()
 	o.ReadOnly = true
 	s, err := warmlog.Open(m.backup, o)
@@ -68,6 +69,7 @@ func (m *machine) checkBackup(ends map[*topic][]int64) {
 		m.r.abort("backup", "%s: %v", m.name, err)
 	}
 	defer s.Close()
+	m.r.tables.checkCopy("the backup of "+m.name, s, first, last)
 	for _, t := range m.r.topics {
 		for queue := int32(0); queue < t.queues && !t.isRenumbered; queue++ {
 			b, all, err := t.read(s, queue)

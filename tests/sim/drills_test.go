@@ -96,6 +96,9 @@ var drills = []drill{
 	{"last-copy", drillLastCopy, func(r *run) bool { return r.leadsAlone() && !r.hasArchive() }},
 	{"returning-group", drillReturningGroup, (*run).cachesPlainLogs},
 	{"returning-group", drillReturningGroup, (*run).cachesPlainLogs},
+	{"lost-value", drillLostValue, (*run).mayLoseValue},
+	{"lost-value", drillLostValue, (*run).mayLoseValue},
+	{"lost-value", drillLostValue, (*run).mayLoseValue},
 	{"replaced-backlog", drillReplacedBacklog, func(r *run) bool { return r.cachesPlainLogs() && !r.hasLease() }},
 }
 

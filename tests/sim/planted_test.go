@@ -22,7 +22,7 @@ func bug(name, file, old, changed string) planted.Bug {
 }
 
 // bugs are faults that releases have had. Each edit switches one repair off.
-var bugs = slices.Concat(markBugs, sourceBugs, retentionBugs, archiveBugs, cacheBugs, callBugs, otherBugs)
+var bugs = slices.Concat(markBugs, sourceBugs, retentionBugs, archiveBugs, cacheBugs, callBugs, tableBugs, otherBugs)
 
 var otherBugs = []planted.Bug{
 	bug("only-segment-stays", "internal/store/retention/roll.go",

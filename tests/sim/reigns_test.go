@@ -32,6 +32,9 @@ type reign struct {
 	isClosed bool
 	// hasEndedFull is set if the disk may have had no space for the progress that the master had in memory.
 	hasEndedFull bool
+	// base is the end of the log that it has inherited. transcript is nil unless the run has tables.
+	base       origin
+	transcript *transcript
 }
 
 // origin names the end of a record, or of a log. Its reign is nil if that is unknown.
@@ -107,6 +110,9 @@ func (r *run) observe() {
 		m.stages = append(m.stages, stage{period{from: r.observed}, end})
 	}
 	r.observed = now
+	if r.tables != nil {
+		r.transcribe()
+	}
 }
 
 // isOpen reports whether a process, which may be nil, has a node and lives.
@@ -128,6 +134,7 @@ func (m *machine) observeRole() {
 			period: period{from: m.r.observed}, machine: m, history: history, intact: math.MaxInt64,
 			start: max(parts.Of(p.Store()).Replication.AcceptedFrom(), history.Last().Start), kept: math.MaxInt64,
 		}
+		m.reign.base = p.originOf(m.reign.start)
 		m.r.addReign(m.reign)
 	}
 	m.reign.end, m.reign.durable = p.logEnd(), parts.Of(p.Store()).Appender.Durable()

@@ -51,6 +51,7 @@ type run struct {
 	limits       limits
 	archive      *archiving // nil: the run has none
 	catalogue    *catalogue // likewise
+	tables       *tables    // likewise
 	hasCache     bool       // the nodes write and read the backlog cache
 
 	round      round
@@ -101,6 +102,9 @@ func newRun(seed uint64) *run {
 	}
 	if usesForwarding(seed) {
 		r.config = r.withForwarding()
+	}
+	if usesTables(seed) {
+		r.config = r.withTables(plan)
 	}
 	if seed%archiveEvery == 0 && !isOmitted("archive") {
 		r.config = r.withArchive(plan)

@@ -206,14 +206,15 @@ func hasForgottenKeys(p *process) bool {
 
 // awaitsCopyOfJournal reports whether a node is a slave whose master need not have copied the journal yet. Unless its
 // own limits ask for a copy, the master makes one when the log has grown by two segments and twice the size of the
-// state. The slave keeps that part of the log, and the segment in which it begins.
+// state. The values of tables wait for their own distance. The slave keeps that part of the log, and the segment in
+// which it begins.
 func (r *run) awaitsCopyOfJournal(p *process) bool {
 	master, s := r.leader(), p.Store().Stats()
 	if master == nil || master == p {
 		return false
 	}
 	excess := s.Written - s.Min - 3*r.segment
-	if excess <= 0 {
+	if excess <= master.youngBytes() {
 		return true
 	}
 	size, err := r.journalSize(master)
@@ -310,7 +311,7 @@ func (r *run) hasFreed(p *process) error {
 	// MaxAge ends the segment of each such copy, and keeps it until the slaves have had time to get its end.
 	isJustRolled := r.limits.hasAge && s.Written%r.segment == 0
 	hasTooMany := s.Segments > 2 || s.Segments > 1 && s.KeptBy == "" && !isJustRolled
-	if hasTooMany {
+	if hasTooMany && !p.mayKeepYoungValues() {
 		return fmt.Errorf("the log has %d segments, kept by %q", s.Segments, s.KeptBy)
 	}
 	size := s.Written - s.Min

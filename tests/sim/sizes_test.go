@@ -27,14 +27,14 @@ var (
 	loneFaults = []string{"kill", "stop", "power-cut", "slow-syncs", "full-disk", "clock"}
 	loneDrills = []string{
 		"calm", "rolling-restart", "lone-crash", "long-full-disk", "long-backlog", "clock-steps", "bad-bucket",
-		"copy", "copied-group", "wrong-age", "returning-group",
+		"copy", "copied-group", "wrong-age", "returning-group", "lost-value",
 	}
 
 	pairDrills = []string{
 		"calm", "lost-partner", "replaced-partner", "moved-nodes", "swapped-roles", "slow-slave", "no-etcd",
 		"long-full-disk", "long-backlog", "clock-steps", "corrupt-record", "bad-bucket", "two-masters",
 		"corrupt-upload", "overtaken-consumers", "late-successor", "copy", "copied-group", "wrong-age",
-		"returning-group", "replaced-backlog", "silent-corruption", "staging",
+		"returning-group", "replaced-backlog", "silent-corruption", "staging", "lost-value",
 	}
 	// In these drills one node is away, and the other one must accept messages.
 	pairDrillsWithoutAcks = []string{
