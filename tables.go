@@ -165,6 +165,10 @@ func (h tablesHost) Refresh(ctx context.Context) error {
 	return err
 }
 
+func (h tablesHost) HasLost(physical int64) bool {
+	return !h.readOnly && !h.IsCopying() && h.appender.End() < physical
+}
+
 // MayLackQueues counts an empty slave only if it has had tables. Any other cannot tell whether its master is empty.
 func (h tablesHost) MayLackQueues() bool {
 	return h.IsCopying() && (len(h.log.Segments()) == 0 && h.HasTables() || !h.IsNumbered())

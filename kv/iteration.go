@@ -68,7 +68,8 @@ const PresentState = Absent
 //
 // Old changes leave the log with their segments, and the master may delete a segment as soon as it has copied the
 // present values out of it. A watch that would miss a change ends with [ErrTooOld]. So does one that begins with a
-// version from a deleted segment, and one whose table is dropped.
+// version from a deleted segment, and one whose table is dropped. After a restore or a forced promotion has lost
+// changes, begin with the present state: the master recognizes a lost version only until its log has passed that.
 //
 // A corrupt record comes as warmlog.ErrCorrupt, and the loop goes on. Any other error ends it.
 func (t *Table) Watch(ctx context.Context, prefix string, after Version) iter.Seq2[Event, error] {

@@ -148,6 +148,15 @@ func TestWatchEndsInsteadOfLeavingAGap(t *testing.T) {
 	})
 }
 
+func TestWatchRefusesAVersionThatABackupLacks(t *testing.T) {
+	t.Parallel()
+	original, backup := newFixture(t, warmlog.Options{}), newFixture(t, warmlog.Options{})
+	original.set("ann", "1")
+	backup.set("ann", "1")
+	original.set("ann", "2")
+	backup.watch(t.Context(), "", original.set("ann", "3")).ends(kv.ErrTooOld)
+}
+
 func TestWatchEndsWithItsContextAndItsStore(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, warmlog.Options{})

@@ -31,7 +31,7 @@ type Message struct {
 	//     RMQ_SYS_TRANS_OP_HALF_TOPIC have transactions, and rmq_sys_wheel_timer has RocketMQ's timers. An append
 	//     succeeds, but a scheduler or broker takes the message for waiting work. Like the journal, these topics cannot
 	//     be trimmed, have no age of their own, and are not archived.
-	//   - rmq_sys_KV_* are the tables of package kv. They take only the messages of that package, and cannot be trimmed.
+	//   - rmq_sys_KV_* are the tables of package kv. They take only its messages, and cannot be trimmed.
 	//   - TRANS_CHECK_MAX_TIME_TOPIC has abandoned transactions, rmq_sys_REVIVE_LOG_* has RocketMQ's pops, and
 	//     rmq_sys_* is kept for further records. An append succeeds. warmlog.Store.FollowMessages skips these topics
 	//     and those above.

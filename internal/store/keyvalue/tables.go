@@ -33,6 +33,8 @@ type Host interface {
 	Await(ctx context.Context, ready func() bool) error
 	// Limits returns the limits that apply now.
 	Limits() Limits
+	// HasLost reports whether the store is a master whose log ends below a physical offset.
+	HasLost(physical int64) bool
 	// NextOffset returns the offset that a master gives the next message of a queue, or 0 if it has not numbered one.
 	NextOffset(*consumequeue.Queue) int64
 	// WhileLeading calls f while the store is the master of a term, and fails if it is not.

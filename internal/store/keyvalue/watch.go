@@ -133,6 +133,9 @@ func (w *watch) seek(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	if host.HasLost(int64(w.after)) { // the watch would skip the next changes
+		return fmt.Errorf("version %d lies beyond the log: %w", w.after, ErrTooOld)
+	}
 	if w.queue = w.all.queueOf(w.topic); w.queue != nil {
 		w.generation = w.queue.History.Present()
 		if _, _, err = w.queue.Bounds(ctx); err == nil {

@@ -1,7 +1,8 @@
 // Package record reads single records of a store and verifies them. It serves every reader but the pulls of package
 // getmessage, which map resident records, and the scans of the log.
 //
-// It reads with system calls, and only [Source.Value] touches mapped pages of the log. It applies no trims: see package view.
+// It reads with system calls, and only [Source.Value] touches mapped pages of the log. It applies no trims: see
+// package view.
 //
 // Invariant: a record is given up only after its queue entry was rebuilt, and after a wait for its repair.
 package record
