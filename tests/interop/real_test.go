@@ -225,7 +225,7 @@ func TestDelayedByRealMaster(t *testing.T) {
 		_, _, _, delays := tablesOf(t, slave.Address())
 		return delays.Table[1]
 	})
-	must(t, slave.Store().Dispatch(t.Context()))
+	must(t, slave.Store().Sync(t.Context())) // that table also counts the deliveries that readers do not see yet
 	next := 0
 	for v, err := range slave.Store().Messages(t.Context(), "Later", 0, 0) {
 		must(t, err)
