@@ -2,6 +2,7 @@ package kv_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"testing"
@@ -146,6 +147,22 @@ func TestWatchEndsInsteadOfLeavingAGap(t *testing.T) {
 		w.ends(kv.ErrTooOld)
 		f.watch(t.Context(), "", version).ends(kv.ErrTooOld)
 	})
+}
+
+func TestWatchOfAnEmptyTableSkipsNoDroppedValue(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, warmlog.Options{})
+	for e, err := range f.Watch(t.Context(), "", kv.PresentState) {
+		if e.Kind != kv.CaughtUp {
+			if !errors.Is(err, kv.ErrTooOld) {
+				t.Errorf("the watch goes on with %+v, %v", e, err)
+			}
+			break
+		}
+		f.set("ann", "dropped")
+		must(t, f.Drop(t.Context()))
+		f.set("ann", "new")
+	}
 }
 
 func TestWatchRefusesAVersionThatABackupLacks(t *testing.T) {

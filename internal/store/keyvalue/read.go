@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"math"
 	"strings"
 	"time"
 
@@ -34,7 +35,7 @@ func (all *Tables) current(ctx context.Context, topic string) (*table, error) {
 			return nil, err
 		}
 		if isEmpty(all.queueOf(topic)) {
-			if !all.mayLack(topic) && isEmpty(all.queueOf(topic)) { // again: the slave may just have got them
+			if !all.mayLackTables(ctx) && isEmpty(all.queueOf(topic)) { // again: the slave may just have got it
 				return nil, nil
 			}
 		} else {
@@ -53,11 +54,18 @@ func (all *Tables) current(ctx context.Context, topic string) (*table, error) {
 	}
 }
 
-// mayLack reports whether a slave may still get the records of a table that has none. A slave that begins its copy
-// learns of the drops ahead of it, and gets no queues for those tables.
-func (all *Tables) mayLack(topic string) bool {
-	host := all.options.Host
-	return host.MayLackQueues() || host.IsCopying() && all.droppedAt(topic) > all.log.Max()
+// mayLackTables reports whether a slave may still get the records of a table that has none. If it has begun its copy
+// above the keep point, it has got no queue for a table that is dropped later in the log.
+func (all *Tables) mayLackTables(ctx context.Context) bool {
+	host, logMin := all.options.Host, all.log.Min() // before the mark: retention follows that
+	if host.MayLackQueues() {
+		return true
+	}
+	if logMin == 0 || !host.IsCopying() || !all.IsUsed() {
+		return false
+	}
+	keepPoint, isTooLow, err := all.readMark(ctx, math.MaxInt64)
+	return err == nil && !isTooLow && keepPoint < logMin
 }
 
 // snapshot returns a copy of the index with all dispatched records, and the index itself.

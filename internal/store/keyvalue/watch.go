@@ -40,6 +40,8 @@ type watch struct {
 	yield         func(Event, error) bool
 	cursor
 	after Version // the caller has all changes up to it
+	// dropped is the last drop before the watch. A cursor at offset 0 does not show a later one.
+	dropped int64
 }
 
 // Watch is kv.Table.Watch.
@@ -98,7 +100,7 @@ func (w *watch) emitState(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	w.cursor = x.cursor
+	w.cursor, w.dropped = x.cursor, w.lastDrop()
 	var keys []update
 	for key, s := range x.withPrefix(w.prefix, "") {
 		keys = append(keys, update{key: key, slot: s})
@@ -142,11 +144,14 @@ func (w *watch) seek(ctx context.Context) (err error) {
 			w.next, err = w.queue.Boundary(int64(w.after))
 		}
 	}
-	if int64(w.after) < max(w.all.log.Min(), w.all.options.Dispatcher.Tombstones().Below(w.topic, 0)) {
+	if w.dropped = w.lastDrop(); int64(w.after) < max(w.all.log.Min(), w.dropped) {
 		return fmt.Errorf("version %d: %w", w.after, ErrTooOld)
 	}
 	return err
 }
+
+// lastDrop returns the physical offset of the last confirmed drop of the table, or 0.
+func (w *watch) lastDrop() int64 { return w.all.options.Dispatcher.Tombstones().Below(w.topic, 0) }
 
 // emitChanges emits the changes up to the end of the visible log.
 func (w *watch) emitChanges(ctx context.Context) error {
@@ -154,6 +159,9 @@ func (w *watch) emitChanges(ctx context.Context) error {
 		return err
 	}
 	end, err := w.findEnd(ctx)
+	if w.next == 0 && w.lastDrop() > w.dropped {
+		return errTakenBack
+	}
 	if err != nil || w.next >= end {
 		return err
 	}
