@@ -176,3 +176,25 @@ func TestOrderedPullHandsOutNothingWhenItsContextEndsTheWait(t *testing.T) {
 		}
 	})
 }
+
+// elected is the replication of a master that others can depose.
+type elected struct{ parts.Replication }
+
+func (elected) MayBeDeposed() bool { return true }
+
+func TestMissingSlavesRefuseOnlyOrderedRenewalsAndThoseWriteNothing(t *testing.T) {
+	bubble.Each(t, map[string]bool{"ordered": true, "unordered": false}, func(t *testing.T, isOrdered bool) {
+		n := startFlushed(t, t.TempDir(), workqueue.Options{Ordered: isOrdered})
+		n.send(0, "a")
+		lease := n.expect(one, "a1")[0]
+		parts.Of(n.store).Replication = elected{}
+		n.loseSlaves(replication.ErrTooFew)
+		end := n.store.Stats().Written
+		err := n.Renew(ctx, lease)
+		if !isOrdered {
+			must(t, err)
+		} else if is(t, err, replication.ErrTooFew); n.store.Stats().Written != end {
+			t.Error("the refused renewal has written a record")
+		}
+	})
+}

@@ -105,11 +105,24 @@ func (g *Group) giveBack(ctx context.Context, list func(*journal.State) []journa
 }
 
 // Renew is [Group.Extend] by Options.AckWait, and returns only once no other master can hand the message out before.
+//
+// An unordered job is renewed without missing slaves, as it is taken without them. Otherwise it would use up its
+// attempts while its results wait for those slaves.
 func (g *Group) Renew(ctx context.Context, l Lease) error {
+	confirm := func(awaitsSlaves bool) error {
+		err := g.admitOrdered(ctx, &Request{Ordered: true}, awaitsSlaves)
+		if !g.o.Ordered && errors.Is(err, parts.ErrTooFew) {
+			return nil
+		}
+		return err
+	}
+	if err := confirm(false); err != nil { // the worker repeats a refused call, which must not write each time
+		return err
+	}
 	if _, err := g.Extend(ctx, l, g.o.AckWait); err != nil {
 		return err
 	}
-	return g.admitOrdered(ctx, &Request{Ordered: true}, true)
+	return confirm(true)
 }
 
 // Finish acknowledges a message, and appends one or more results in the same atomic batch.

@@ -301,11 +301,6 @@ func TestSyncReportsProgressThatAFullDiskKeepsInMemory(t *testing.T) {
 	}
 }
 
-// elected is the replication of a master that others can depose.
-type elected struct{ parts.Replication }
-
-func (elected) MayBeDeposed() bool { return true }
-
 // A receipt in memory has no record whose confirmation would show that the master is still in office.
 func TestOrderedTakeAsksTheSlavesOnAFullDisk(t *testing.T) {
 	n := startCrowded(t, 3)
