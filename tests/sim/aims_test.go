@@ -34,6 +34,9 @@ var aims = map[uint64]string{
 	160: "replaced-backlog",
 	145: "silent-corruption",
 
+	290: "late-drop", 325: "late-drop",
+	274: "lost-value",
+
 	3678: "outdated-backup",
 }
 
@@ -81,7 +84,7 @@ func seedsFor(b planted.Bug) []uint64 {
 	case slices.ContainsFunc(callBugs, isSame) && *firstSeed == 0:
 		return forwardingSeeds
 	case slices.ContainsFunc(tableBugs, isSame) && *firstSeed == 0:
-		return tableSeeds
+		return slices.Concat(tableSeeds, aimedSeeds("late-drop"))
 	case !isGuarded || *firstSeed > 0:
 		return seedRange(max(*firstSeed, 1), fullSeeds)
 	case drill != "":

@@ -98,7 +98,8 @@ var drills = []drill{
 	{"returning-group", drillReturningGroup, (*run).cachesPlainLogs},
 	{"lost-value", drillLostValue, (*run).mayLoseValue},
 	{"lost-value", drillLostValue, (*run).mayLoseValue},
-	{"lost-value", drillLostValue, (*run).mayLoseValue},
+	{"late-drop", drillLateDrop, func(r *run) bool { return r.tables != nil && r.segment < largeSegment }},
+	{"late-drop", drillLateDrop, func(r *run) bool { return r.tables != nil && r.segment < largeSegment }},
 	{"replaced-backlog", drillReplacedBacklog, func(r *run) bool { return r.cachesPlainLogs() && !r.hasLease() }},
 }
 

@@ -17,14 +17,15 @@ import (
 	"github.com/warmlog/warmlog/node"
 )
 
-// tableSeeds are the fixed seeds with tables.
-var tableSeeds = []uint64{206, 239, 256, 290, 291, 443}
+// tableSeeds are the fixed seeds with tables, beside the aimed ones.
+var tableSeeds = []uint64{206, 239, 256, 291, 443}
 
 // usesTables reports whether a seed has tables. Half of these seeds forward. All other fixed seeds are left out,
 // because the planted bugs need their histories.
 func usesTables(seed uint64) bool {
-	return (seed%17 == 1 || seed%17 == 2) && seed > slices.Max(forwardingSeeds) && aims[seed] == "" &&
-		!isOmitted("tables")
+	isAimedElsewhere := aims[seed] != "" && aims[seed] != "lost-value" && aims[seed] != "late-drop"
+	isChosen := seed%17 == 1 || seed%17 == 2
+	return isChosen && seed > slices.Max(forwardingSeeds) && !isAimedElsewhere && !isOmitted("tables")
 }
 
 // withTables adds tables to a configuration. Small segments and limits make the master copy their values often.
@@ -61,6 +62,8 @@ type tableCall struct {
 	period
 	p   *process
 	err error
+	// earlier is the number of calls that had returned before it began. Many of them can share its time.
+	earlier int
 	// These are of a change. Its version is known if the answer has it. messageID is empty unless it is in a batch.
 	change    *change
 	messageID string
@@ -128,7 +131,7 @@ func (t *tables) change(at cell) {
 	t.atWriter(func(ctx context.Context, p *process) error {
 		expected := kv.Any
 		if chance(2) {
-			expected, _ = t.get(ctx, p, at, time.Time{}) // after an error it expects an absent key
+			expected, _ = t.get(ctx, p, at, 0) // after an error it expects an absent key
 		}
 		return t.write(ctx, p, at, expected)
 	})
@@ -138,7 +141,7 @@ func (t *tables) change(at cell) {
 func (t *tables) compete() {
 	at := cell{oneOf(tableNames...), oneOf(hotKeys...)}
 	t.atWriter(func(ctx context.Context, p *process) error {
-		expected, err := t.get(ctx, p, at, time.Time{})
+		expected, err := t.get(ctx, p, at, 0)
 		if err == nil {
 			concurrently(3, func() {
 				t.atWriter(func(ctx context.Context, p *process) error { return t.write(ctx, p, at, expected) })
@@ -197,7 +200,7 @@ func (t *tables) write(ctx context.Context, p *process, at cell, expected kv.Ver
 	}
 	t.endChange(call, c, err)
 	if chance(2) {
-		_, _ = t.get(ctx, p, at, time.Time{})
+		_, _ = t.get(ctx, p, at, 0)
 	}
 	return err
 }
@@ -221,7 +224,7 @@ func (t *tables) drop(ctx context.Context, p *process) error {
 
 func (t *tables) begin(p *process) *tableCall {
 	t.r.observe()
-	return &tableCall{period: period{from: time.Now()}, p: p}
+	return &tableCall{period: period{from: time.Now()}, p: p, earlier: len(t.calls)}
 }
 
 // endChange notes the answer to a change. That of a dead process reaches no caller.
@@ -237,26 +240,26 @@ func (t *tables) endChange(call *tableCall, c *change, err error) {
 
 // syncAndLook reads after Sync, and must see all that any node has acknowledged before.
 func (t *tables) syncAndLook(ctx context.Context, p *process) error {
-	began := time.Now()
+	earlier := len(t.calls)
 	if err := p.Sync(ctx); err != nil {
 		return finalUnlessSlave(err)
 	}
-	_, err := t.get(ctx, p, someCell(), began)
+	_, err := t.get(ctx, p, someCell(), earlier)
 	return finalUnlessSlave(err)
 }
 
 // look reads a key, or a page of a table.
 func (t *tables) look(ctx context.Context, p *process) error {
 	if chance(2) {
-		_, err := t.get(ctx, p, someCell(), time.Time{})
+		_, err := t.get(ctx, p, someCell(), 0)
 		return err
 	}
 	o := kv.ListOptions{Prefix: oneOf("", "", "cool/"), After: oneOf("", oneOf(tableKeys...)), Limit: oneOf(0, 3)}
 	return t.list(ctx, p, oneOf(tableNames...), o)
 }
 
-// get reads a key. synced is the beginning of a call of Sync before that, or zero.
-func (t *tables) get(ctx context.Context, p *process, at cell, synced time.Time) (kv.Version, error) {
+// get reads a key. synced is the number of calls that a Sync before it has covered.
+func (t *tables) get(ctx context.Context, p *process, at cell, synced int) (kv.Version, error) {
 	call, first := t.begin(p), p.visibleEnd()
 	e, err := openTable(p.Store(), at.table).Get(ctx, at.key)
 	if errors.Is(err, kv.ErrNotFound) {

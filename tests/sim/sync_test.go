@@ -34,7 +34,10 @@ func (p *process) sync(ctx context.Context) error {
 		return err
 	}
 	r.log("%s has synced", p.name)
-	isLater := func(g *reign) bool { return !g.isClosed && g.history.Last().Number > p.epoch() }
+	isLater := func(g *reign) bool {
+		isForgotten := g.intact == 0 && r.nodes == 2 // the only other disk may have known of it
+		return !g.isClosed && !isForgotten && g.history.Last().Number > p.epoch()
+	}
 	if slices.ContainsFunc(reigns, isLater) && !r.wasWeak(period{from: r.round.began}) {
 		r.abort("fresh-sync", "Sync succeeds at %s in epoch %d after a later one has begun", p.name, p.epoch())
 	}

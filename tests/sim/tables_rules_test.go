@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/kv"
 	"github.com/warmlog/warmlog/node"
 )
@@ -74,7 +75,7 @@ func (all changes) firstState(length int, passes func(changes) bool) (_ changes,
 // tableRead is a read that has succeeded.
 type tableRead struct {
 	found  excerpt
-	synced time.Time // when the call of Sync before it began; zero if it had none
+	synced int // the number of calls that had returned before its call of Sync; 0 if it had none
 	// state is the first one that explains it, and visible is what its node had at its end.
 	state, visible changes
 }
@@ -94,16 +95,26 @@ func (t *tables) endRead(call *tableCall, read *tableRead, first origin, err err
 	before, knowsBefore := first.changes()
 	after, knowsAfter := p.visibleEnd().changes()
 	// A node without epochs has no transcript, and a truncation replaces the states in the middle of the call.
-	if !t.r.judges("table-reads", !knowsBefore || !knowsAfter || !after.continues(before)) {
+	isUnknown := !knowsBefore || !knowsAfter || !after.continues(before)
+	state, exists := after.firstState(len(before), read.found.isIn)
+	if !t.r.judges("table-reads", isUnknown || !exists && p.showsEarlierDrop(read.found, first)) {
 		return
 	}
-	state, exists := after.firstState(len(before), read.found.isIn)
 	if !exists {
 		t.fail("table-reads", "%s shows %v, but its log from %d on has %v", p.name, read.found, first.end,
 			after.latest(read.found))
 	}
 	read.state, read.visible, call.to, call.read = state, after, time.Now(), read
 	t.calls = append(t.calls, call)
+}
+
+// showsEarlierDrop reports whether keys are absent because of a drop that the node has applied before a power cut. Its
+// high watermark can then lie below that drop.
+func (p *process) showsEarlierDrop(found excerpt, visible origin) bool {
+	isAhead := func(d warmlog.Deletion) bool {
+		return d.Topic == consumequeue.TablePrefix+found.table && d.Position >= visible.end
+	}
+	return p.r.hasFault("power-cut") && found.isIn(nil) && slices.ContainsFunc(p.Store().Deletions(), isAhead)
 }
 
 // latest returns the last entries of the keys in an excerpt.
@@ -176,15 +187,12 @@ func (t *tables) checkCalls() {
 
 // floorOf returns the length of the final log that a call must follow. A read without Sync follows only the changes
 // and conflicts of its own node, and no call has to follow that read.
-func floorOf(call *tableCall, earlier []effect) (floor int) {
-	for _, e := range earlier {
-		isOwn := e.p == call.p && e.read == nil && !e.to.After(call.from) && e.from.Before(call.from)
-		isPublic := e.read == nil || !e.read.synced.IsZero()
-		began := call.from
-		if call.read != nil {
-			began = call.read.synced
-		}
-		if isOwn || isPublic && e.to.Before(began) {
+func floorOf(call *tableCall, effects []effect) (floor int) {
+	for i, e := range effects[:call.earlier] {
+		isOwn := e.p == call.p && e.read == nil
+		isPublic := e.read == nil || e.read.synced > 0
+		isCovered := isPublic && (call.read == nil || i < call.read.synced)
+		if isOwn || isCovered {
 			floor = max(floor, e.length)
 		}
 	}
@@ -214,7 +222,7 @@ func (t *tables) checkFreshness(call *tableCall, final changes, floor int) (leng
 	mayBeReplaced := !isFresh && !t.r.hasLease() && t.r.wasWeak(call.period)
 	if floor > 0 && t.r.judges("table-fresh", mayBeReplaced) && !isFresh {
 		t.fail("table-fresh", "%s shows %v at %s (synced: %v), after a call has returned for %v", call.p.name,
-			read.found, call.from.Format("04:05.000"), !read.synced.IsZero(), final[floor-1])
+			read.found, call.from.Format("04:05.000"), read.synced > 0, final[floor-1])
 	}
 	if !final.continues(read.state) {
 		return 0
@@ -228,7 +236,8 @@ func (t *tables) checkFreshness(call *tableCall, final changes, floor int) (leng
 
 // writtenBy returns the changes that were in a log when a call returned.
 func (all changes) writtenBy(call *tableCall) changes {
-	if i := slices.IndexFunc(all, func(c *change) bool { return c.written.After(call.to) }); i >= 0 {
+	i := slices.IndexFunc(all, func(c *change) bool { return c.written.After(call.to) })
+	if i >= 0 && !call.p.hasLostFiles { // the simulation finds the changes of such a node only at its slaves
 		return all[:i]
 	}
 	return all

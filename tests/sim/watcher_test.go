@@ -19,7 +19,7 @@ type watcher struct {
 	*tables
 	table, prefix string
 	after         kv.Version // of its last event
-	reached       moment     // when it has got that version
+	began         time.Time  // the present watch
 	// state has the entries that a watch of the present state has got. It is nil once that has caught up.
 	state map[string]kv.Entry
 	// shown is what the node had at the last event, or at the beginning of the watch.
@@ -30,7 +30,7 @@ type watcher struct {
 const watchDelay = 2 * time.Second
 
 func (w *watcher) watch(ctx context.Context, p *process) error {
-	w.state = nil
+	w.state, w.began = nil, time.Now()
 	if w.after == kv.PresentState || chance(10) {
 		w.after, w.state = kv.PresentState, map[string]kv.Entry{}
 	}
@@ -110,9 +110,7 @@ func (w *watcher) take(p *process, e kv.Event) {
 	case w.state != nil:
 		w.state[e.Key] = e.Entry
 	}
-	if e.Version > w.after {
-		w.after, w.reached = e.Version, p.now()
-	}
+	w.after = e.Version
 }
 
 // is reports whether an event of a table reports a change, which may be nil.
@@ -128,8 +126,10 @@ func (w *watcher) end(p *process, err error, due changes) error {
 	case errors.Is(err, kv.ErrTooOld):
 		isDrop := func(c *change) bool { return c.cell == cell{table: w.table} && c.version >= w.after }
 		hasReason := int64(w.after) < parts.Of(p.Store()).Log.Min() || slices.ContainsFunc(w.shown, isDrop)
-		isLost := w.after != kv.PresentState && !w.reached.isSafe()
-		if w.r.judges("table-too-old", !hasReason && isLost) && !hasReason {
+		// A master lacks a version that the group has lost, or that is of its successor.
+		isBeyond := p.reign != nil && int64(w.after) > p.logEnd()
+		isTruncated := w.r.mayLose(time.Now()) && p.wasForked(period{from: w.began})
+		if w.r.judges("table-too-old", !hasReason && (isBeyond || isTruncated)) && !hasReason {
 			w.fail("table-too-old", "%s has all changes after %d: %v", p.name, w.after, err)
 		}
 		w.after = kv.PresentState

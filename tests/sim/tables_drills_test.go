@@ -6,13 +6,66 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/kv"
 )
+
+// drillLateDrop drops a table under its readers. Then a new slave begins its copy between the values and that drop. It
+// must show neither missing values nor the drop too early, and must continue a watch from after the drop.
+func drillLateDrop(r *run, master, slave *machine) {
+	t, p := r.tables, master.serving
+	r.pauseClients()
+	r.await(r.onlyLeader, r.goals...)
+	t.dropUnderReaders()
+	t.change(cell{droppedTable, fixedKeys[0]})
+	r.topics[0].flood()
+	r.drainAndTrim()
+	r.topics[0].flood()
+	t.atWriter(t.drop)
+	if slave == r.limits.source || !slave.damage() {
+		return
+	}
+	r.awaitCopies()
+	slave.replaceDisk()
+	master.setPath(slave, memnet.Fault{Rate: int(r.segment)})
+	slave.start()
+	w := &watcher{tables: t, table: droppedTable, after: kv.Version(p.visibleEnd().end)}
+	go func() { _ = slave.call(r.ctx, w.watch) }() // its rule judges the errors
+	for range 100 {
+		ctx, cancel := context.WithTimeout(r.ctx, 20*time.Millisecond)
+		_ = slave.call(ctx, t.look) // it may wait for the values
+		cancel()
+	}
+	master.setPath(slave, memnet.Fault{})
+	r.awaitCopies()
+}
+
+// dropUnderReaders lets each node list a table as soon as its log has a drop, which may be before it has applied that.
+func (t *tables) dropUnderReaders() {
+	for range 8 {
+		t.change(cell{droppedTable, fixedKeys[0]})
+		var readers sync.WaitGroup
+		for _, p := range t.r.running() {
+			readers.Go(func() {
+				ctx, cancel := context.WithTimeout(p.ctx, 50*time.Millisecond)
+				defer cancel()
+				store := parts.Of(p.Store())
+				for end := int64(-1); store.Await(ctx, func() bool { return store.Log.Max() != end }) == nil; {
+					end = store.Log.Max()
+					_ = t.list(ctx, p, droppedTable, kv.ListOptions{}) // its rule judges the errors
+				}
+			})
+		}
+		t.atWriter(t.drop)
+		readers.Wait()
+	}
+}
 
 const lostKey, lostValue = "lost", "newer"
 
