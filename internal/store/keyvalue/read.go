@@ -27,7 +27,8 @@ const copyPoll = 10 * time.Millisecond
 // current returns a table whose index has the visible log, or nil if the table has no record.
 //
 // A slave that begins its copy in the middle of the log first knows no table at all, and then lacks values until it has
-// reached their copies. current waits for that, because a missing key would look like a deleted one.
+// reached their copies. current waits for that, because a missing key would look like a deleted one. It also waits at a
+// master whose last copies are hidden since a power cut, because their keys would look lost.
 func (all *Tables) current(ctx context.Context, topic string) (*table, error) {
 	host := all.options.Host
 	for {
@@ -40,16 +41,20 @@ func (all *Tables) current(ctx context.Context, topic string) (*table, error) {
 			}
 		} else {
 			t := all.ensure(topic)
+			awaitsMark := false
+			if !t.isSettled() && !all.options.ReadOnly {
+				awaitsMark, _ = all.awaitsMark(ctx) // before the index, which also reports the error
+			}
 			err := t.catchUp(ctx)
 			if errors.Is(err, errOutdated) {
 				continue
 			}
-			if err != nil || t.isSettled() || !host.IsCopying() {
+			if err != nil || t.isSettled() || !awaitsMark && !host.IsCopying() {
 				return t, err
 			}
 		}
 		if !wake.Pause(ctx, copyPoll) {
-			return nil, fmt.Errorf("wait until this slave has copied table %q: %w", nameOf(topic), ctx.Err())
+			return nil, fmt.Errorf("wait until this node has all values of table %q: %w", nameOf(topic), ctx.Err())
 		}
 	}
 }
