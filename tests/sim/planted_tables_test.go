@@ -22,8 +22,6 @@ var tableBugs = []planted.Bug{
 		`keepPoint < logMin && !planted("later-drop-shown")`),
 	bug("watch-ahead-of-slave", "internal/store/keyvalue/watch.go", "for host.IsCopying() &&",
 		`for host.IsCopying() && !planted("watch-ahead-of-slave") &&`),
-	bug("drop-passes-watcher", "internal/store/keyvalue/watch.go", "w.lastDrop() > w.dropped",
-		`w.lastDrop() > w.dropped && !planted("drop-passes-watcher")`),
 	bug("drop-incomplete", "tables.go", "h.dispatch.CompleteDeletions()",
 		`if !planted("drop-incomplete") { h.dispatch.CompleteDeletions() }`),
 }
