@@ -42,6 +42,8 @@ type watch struct {
 	after Version // the caller has all changes up to it
 	// dropped is the last drop before the watch. A cursor at offset 0 does not show a later one.
 	dropped int64
+	// passed is the physical offset of the event CaughtUp. Only a truncation can put a further record below it.
+	passed int64
 }
 
 // Watch is kv.Table.Watch.
@@ -69,6 +71,7 @@ func (w *watch) run(ctx context.Context) (err error) {
 		err = w.emitChanges(ctx)
 	}
 	if err == nil { // a version at the end of the log stays young for longer than that of the last change
+		w.passed = dispatched
 		err = w.emit(Event{CaughtUp, Entry{Version: max(w.after, Version(dispatched))}}, nil)
 	}
 	for err == nil {
@@ -204,6 +207,8 @@ func (w *watch) emitUpTo(ctx context.Context, end int64) error {
 			return ErrTooOld
 		case err != nil:
 			err = w.emit(Event{}, err)
+		case v.PhysicalOffset() < w.passed:
+			return errTakenBack
 		default:
 			c, ok := parse(v.Body())
 			version := VersionAt(v.PhysicalOffset())
