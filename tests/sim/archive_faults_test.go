@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/files/archived"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/message"
 )
@@ -120,11 +122,17 @@ func (a *archiving) hasFreed(p *process, objects bucket) error {
 			continue
 		}
 		isShown := func(l archived.Loss) bool {
+			if consumequeue.IsTable(l.Topic) { // the archive needs the values until it can take their copies
+				keepPoint, err := parts.Of(p.Store()).Tables.KeepPoint(a.r.ctx, s.heads[0].Root.End)
+				if err == nil && o.To > keepPoint {
+					return true
+				}
+			}
 			first, _, err := p.Store().QueueBounds(a.r.ctx, l.Topic, l.ID)
 			return err == nil && first < l.To
 		}
 		if messages := a.messagesOf(key); len(messages) > 0 && !slices.ContainsFunc(messages, isShown) {
-			return fmt.Errorf("the bucket keeps %s", key)
+			return fmt.Errorf("the bucket keeps %s with %+v", key, messages)
 		}
 	}
 	return nil
