@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 
-	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/kv"
 )
 
@@ -12,6 +11,9 @@ import (
 type warmlogTable struct {
 	warmlogService
 	table *kv.Table
+	// counted is the number of sets up to the version after.
+	counted int
+	after   kv.Version
 }
 
 func openWarmlogTable(ctx context.Context, p replicaPlace) (valueTable, error) {
@@ -23,26 +25,35 @@ func openWarmlogTable(ctx context.Context, p replicaPlace) (valueTable, error) {
 	if err != nil {
 		return nil, errors.Join(err, s.stop())
 	}
-	return warmlogTable{s, table}, nil
+	return &warmlogTable{warmlogService: s, table: table}, nil
 }
 
-func (t warmlogTable) set(ctx context.Context, key string, value []byte) error {
+func (t *warmlogTable) set(ctx context.Context, key string, value []byte) error {
 	_, err := t.table.Set(ctx, key, value)
 	return err
 }
 
-func (t warmlogTable) setIf(ctx context.Context, key string, value []byte, expected int64) (int64, error) {
+func (t *warmlogTable) setIf(ctx context.Context, key string, value []byte, expected int64) (int64, error) {
 	version, err := t.table.SetIf(ctx, key, value, kv.Version(expected))
 	return int64(version), err
 }
 
-func (t warmlogTable) get(ctx context.Context, key string) (value []byte, version int64, err error) {
+func (t *warmlogTable) get(ctx context.Context, key string) (value []byte, version int64, err error) {
 	entry, err := t.table.Get(ctx, key)
 	return entry.Value, int64(entry.Version), err
 }
 
-// changes counts the records of the table's queue. Retention has no limit here, so none of them is a copy.
-func (t warmlogTable) changes(ctx context.Context) (int, error) {
-	end, err := t.node.Store().QueueEnd(ctx, consumequeue.TablePrefix+topic, 0)
-	return int(end), err
+// changes continues a watch, because the queue of the table also has copies. The first watch begins with the present
+// values, and none of those has been replaced by then.
+func (t *warmlogTable) changes(ctx context.Context) (int, error) {
+	for event, err := range t.table.Watch(ctx, "", t.after) {
+		if err != nil {
+			return 0, err
+		}
+		if t.after = event.Version; event.Kind == kv.CaughtUp {
+			break
+		}
+		t.counted++
+	}
+	return t.counted, nil
 }
