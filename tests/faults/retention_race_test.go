@@ -80,7 +80,8 @@ func TestReadersDuringRetentionAndAppends(t *testing.T) {
 		until := int64(storetest.Rounds(120)) * size
 		for id := range all.pos {
 			producers.Go(func() {
-				for off := int64(0); s.Stats().Written < until && fails.Load() == 0; off++ {
+				// The other producers can fill the log before this one starts, and its queue must exist all the same.
+				for off := int64(0); off == 0 || s.Stats().Written < until && fails.Load() == 0; off++ {
 					r, err := s.Append(ctx, storetest.Message("orders", int32(id), off, 40+int(off*37%400)))
 					if err != nil || r.QueueOffset != off {
 						fail(fmt.Errorf("append to %d: %+v, want offset %d: %w", id, r, off, err))
