@@ -444,10 +444,9 @@ func (s *Store) offerParts() {
 	s.fetched.SetSource(fetcher)
 	s.access = parts.NewAccess(parts.Parts{
 		Appends: s.inner(), Calls: s.inner(), Reads: s.inner(), Follower: s.inner(),
-		Tables: s.tables,
-		Paths:  s.paths, Queues: s.view, States: s.states, Log: s.log, Appender: s.appender, Reader: s.reader,
+		Paths: s.paths, Queues: s.view, States: s.states, Log: s.log, Appender: s.appender, Reader: s.reader,
 		Disk: s.cache.Disk(), Files: s.cache, Health: s.health, Repair: s.openRepairer(),
-		Retention: s.retention, Work: s.work, Reserve: s.reserve, Threshold: s.threshold,
+		Retention: s.retention, Work: s.work, Reserve: s.reserve, Threshold: s.threshold, Tables: s.tables,
 		Fetched: s.fetched, History: &s.history, Fetcher: fetcher, Archive: s.archiver, BacklogCache: s.backlog,
 		Supplier: &supply.Supplier{
 			Store: supplyHost{s}, Queues: s.view, Records: &s.single, Reader: s.reader, Limits: s.options.Limits,

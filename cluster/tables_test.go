@@ -396,7 +396,7 @@ func openThreeStatic(t *testing.T) peers {
 }
 
 // One slave has a change that the master has never confirmed, and the other one takes long to copy it from there. An
-// elected master waits for that copy. A promoted one takes calls meanwhile, and hides the change.
+// elected master waits for that copy. A promoted one takes calls during it, and hides the change.
 func TestNewMasterComparesVersionsWithInheritedChanges(t *testing.T) {
 	groups := map[string]func(*testing.T) peers{"elected": openThree, "promoted": openThreeStatic}
 	bubble.Each(t, groups, func(t *testing.T, open func(*testing.T) peers) {

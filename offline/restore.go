@@ -57,8 +57,7 @@ type Restored struct {
 // good, call [warmlog.Store.TakeOverArchive]. After a rehearsal, call [DropBranch].
 //
 // RestoreArchive lists the objects, reads only the values of tables, and changes nothing in the bucket. The directory
-// must be new or empty.
-// After a crash or an error it is empty, or Open refuses it, and another call begins again.
+// must be new or empty. After a crash or an error it is empty, or Open refuses it, and another call begins again.
 func RestoreArchive(ctx context.Context, bucket archive.Bucket, dir string, o RestoreOptions) (*Restored, error) {
 	r, err := restore(ctx, bucket, layout.Store(dir), o)
 	if err != nil {

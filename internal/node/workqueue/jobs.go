@@ -106,8 +106,8 @@ func (g *Group) giveBack(ctx context.Context, list func(*journal.State) []journa
 
 // Renew is [Group.Extend] by Options.AckWait, and returns only once no other master can hand the message out before.
 //
-// An unordered job is renewed without missing slaves, as it is taken without them. Otherwise it would use up its
-// attempts while its results wait for those slaves.
+// While slaves are missing, an unordered job is still renewed, just as it can still be taken. Otherwise it would use up
+// its attempts while its results wait for those slaves.
 func (g *Group) Renew(ctx context.Context, l Lease) error {
 	confirm := func(awaitsSlaves bool) error {
 		err := g.admitOrdered(ctx, &Request{Ordered: true}, awaitsSlaves)

@@ -44,7 +44,7 @@ func (d *Dispatcher) ExpectDeletions(records []byte) (hasMark bool) {
 			break
 		}
 		isRecord := magic != framing.MagicBlank && size >= framing.MinSize
-		if head := message.ViewOf(records[:size]); isRecord && isOfInterest(head.QueueID()) {
+		if head := message.ViewOf(records[:size]); isRecord && hasDeletionsOrMarks(head.QueueID()) {
 			if v, err := message.Decode(records); err == nil && v.Check() == nil { // the bytes may be listed corruption
 				d.expectDeletion(&v)
 				hasMark = hasMark || v.QueueID() == work.TableQueue && string(v.Topic()) == work.JournalTopic
@@ -55,7 +55,9 @@ func (d *Dispatcher) ExpectDeletions(records []byte) (hasMark bool) {
 	return hasMark
 }
 
-func isOfInterest(queue int32) bool { return queue == work.DeletionQueue || queue == work.TableQueue }
+func hasDeletionsOrMarks(queue int32) bool {
+	return queue == work.DeletionQueue || queue == work.TableQueue
+}
 
 // PassHidden is called instead of [Replay.Dispatch] for a record above the high watermark.
 func (r Replay) PassHidden(v *message.View) {

@@ -25,8 +25,8 @@ const (
 	Partial
 	// Erasing deletes keys of tables. Their disk space is set aside: see [TableCosts].
 	Erasing
-	// Passing is one that brings the deletion of a segment closer, such as a trim out of the oldest one, or the save
-	// of the progress that allows it.
+	// Passing is a trim, a seek or a deletion that brings the deletion of a segment closer, such as a trim out of the
+	// oldest one, or the save of the progress that allows it.
 	Passing
 	// Owed completes work whose disk space is set aside, such as the delivery of a timer.
 	Owed
