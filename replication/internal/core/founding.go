@@ -31,6 +31,30 @@ func (c *Core) addPeers() {
 		if address != c.config.Address && c.contactAt(address) == nil {
 			c.contacts = append(c.contacts, contact{address: address})
 		}
+		if k := c.contactAt(address); k != nil && len(c.attempt.members) == 0 {
+			c.overrideRemoval(k)
+		}
+	}
+}
+
+// overrideRemoval lets a first leader wait for a listed node that its state has as removed. That node may have returned
+// since, and may have the only log that is left: a slave learns of a return only when it next connects to a master.
+//
+// Once the node has answered, the removal is dropped. So it also counts for the default number of slaves, and when the
+// founding is resumed. A resumed founding overrides no further removal, because the last node of a group that has
+// removed all others looks the same after a failed election.
+func (c *Core) overrideRemoval(k *contact) {
+	r := &c.state.Removals
+	if c.isRemoved(k) {
+		k.required, k.tried = true, false
+	}
+	if k.report == nil {
+		return
+	}
+	rest := slices.DeleteFunc(slices.Clone(r.Nodes), func(node Removed) bool { return node.is(k.report.Member) })
+	if len(rest) < len(r.Nodes) {
+		r.Changes, r.Nodes = r.Changes+1, rest
+		c.save()
 	}
 }
 

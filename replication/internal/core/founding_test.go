@@ -42,6 +42,36 @@ func TestFirstLeaderWaitsForANeighbourThatItLearnsLater(t *testing.T) {
 	r.step().expect("ask c").answer(emptyReport("b", Term{})).expect("")
 }
 
+// c was removed and has returned. The slave b has not learned of the return, and all other states are lost.
+func TestFirstLeaderWaitsForAListedNodeThatWasOnceRemoved(t *testing.T) {
+	stale := reportOf("b", Follower, "1m")
+	stale.Removals = Removals{Term: 1, Changes: 1, Nodes: []Removed{{Name: "c", Addresses: []string{"c"}}}}
+	r := newFounder(t, State{ID: "ida"}, "a b c", "").answer(stale).miss("c")
+	check(t, "it asks for the lease without c", r.election.acquiring, false)
+
+	r.wait(deadAfter).answer(emptyReport("c", Term{}))
+	check(t, "it asks for the lease after the answer of c", r.election.acquiring, true)
+	r.step(Heard{Report: stale})
+	check(t, "the removed nodes", len(r.disk.Removals.Nodes), 0)
+	check(t, "the default", r.defaultAcks(), 1)
+}
+
+func TestFirstLeaderDoesNotWaitForARemovedNodeThatIsNotListed(t *testing.T) {
+	s := slaveState()
+	s.Slaves = map[string]string{"b": "b", "c": "c"}
+	s.Removals = Removals{Term: 1, Changes: 1, Nodes: []Removed{{Name: "c", Addresses: []string{"c"}}}}
+	r := newFounder(t, s, "a b", "").expect("ask b").answer(reportOf("b", Follower, "1m"))
+	r.wait(deadAfter).expect("acquire")
+	check(t, "the removed nodes", len(r.disk.Removals.Nodes), 1)
+}
+
+func TestLastNodeDoesNotWaitForARemovedOneAfterAFailedElection(t *testing.T) {
+	s := masterState()
+	s.Removals = Removals{Term: 2, Changes: 1, Nodes: []Removed{{Name: "b", Addresses: []string{"b"}}}}
+	r := newRig(t, Config{Elected: true, Init: true, Peers: []string{"a", "b"}}, s).step().forget()
+	r.step(watched(1, 3, "", "a")).expect("acquire")
+}
+
 func TestEmptyFirstLeaderCopiesTheBestLog(t *testing.T) {
 	r := newFounder(t, State{ID: "ida"}, "a b c", "")
 	r.answer(emptyReport("b", Term{}), reportOf("c", Follower, "1m")).grant(2).wait(2 * retryInterval).forget()

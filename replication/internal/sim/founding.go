@@ -20,7 +20,7 @@ func (w *world) refound() {
 	w.eraseLease()
 	for _, n := range w.nodes {
 		n.damageAtRandom()
-		w.peers, w.heritage = append(w.peers, n.address), append(w.heritage, n.snapshot())
+		w.peers, w.heritage = append(w.peers, n.address), append(w.heritage, n.nextDisk())
 	}
 	w.startOneByOne()
 	if w.chance(2) {
@@ -29,6 +29,16 @@ func (w *world) refound() {
 	if !w.runUntil(bound, w.hasConverged) {
 		w.fail(Convergence, "the listed nodes form no group")
 	}
+}
+
+// nextDisk returns the disk with which a stopped node will start. A volume that is still to be mounted again loses its
+// tail now, because no leader can get those records.
+func (n *node) nextDisk() disk {
+	if n.unmounted {
+		n.unmounted = false
+		n.loseTail()
+	}
+	return n.snapshot()
 }
 
 func (w *world) startOneByOne() {
