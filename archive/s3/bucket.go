@@ -14,7 +14,6 @@ import (
 	"math"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 
 	"github.com/minio/minio-go/v7"
@@ -33,11 +32,13 @@ type bucket struct {
 	url    string
 }
 
-// New returns the bucket that the options name. It does no I/O, so wrong credentials and a missing bucket are errors
-// of the first call.
+// New returns the bucket that the options name. It reads the local settings of AWS, but sends no request. So wrong
+// credentials and a missing bucket are errors of the first call.
 func New(o Options) (archive.Bucket, error) {
-	o.Endpoint = cmp.Or(o.Endpoint, os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"))
-	o.Region = cmp.Or(o.Region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
+	o, bundle, err := withSettings(o)
+	if err != nil {
+		return nil, err
+	}
 	server, err := o.check()
 	if err != nil {
 		return nil, err
@@ -46,10 +47,18 @@ func New(o Options) (archive.Bucket, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := &bucket{keys: newKeyring(o), name: o.Bucket, url: o.String()}
-	if o.Transport == nil {
-		o.Transport = newTransport()
+	base := o.Transport
+	if base == nil {
+		base = newTransport()
 	}
+	transport, err := trusting(base, bundle)
+	if err != nil {
+		return nil, err
+	}
+	if o.Transport != nil { // without one, the SDK looks for credentials with its own, which has shorter timeouts
+		o.Transport = transport
+	}
+	b := &bucket{keys: newKeyring(o), name: o.Bucket, url: o.String()}
 	if prefix := strings.Trim(o.Prefix, "/"); prefix != "" {
 		b.prefix = prefix + "/"
 	}
@@ -58,7 +67,7 @@ func New(o Options) (archive.Bucket, error) {
 	}
 	b.client, err = minio.NewCore(server.Host, &minio.Options{
 		Creds: b.keys.signing, Secure: server.Scheme == "https", Region: o.Region, BucketLookup: lookup,
-		Transport:  strictTransport{o.Transport},
+		Transport:  strictTransport{transport},
 		MaxRetries: 1, // it counts the first attempt
 	})
 	if err != nil {

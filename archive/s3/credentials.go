@@ -12,6 +12,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/credentials/processcreds"
 	"github.com/aws/smithy-go"
+	"github.com/aws/smithy-go/middleware"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
 )
 
 const setKeys = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
@@ -25,11 +27,12 @@ func findKeys(o Options) (aws.Credentials, error) {
 		keys := aws.Credentials{AccessKeyID: o.AccessKey, SecretAccessKey: o.SecretKey, SessionToken: o.SessionToken}
 		return keys, nil
 	}
-	var client config.HTTPClient = &http.Client{Transport: o.Transport}
-	if o.Transport == nil {
-		client = awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) {
-			t.Proxy, t.DialContext = proxyFor, connect
-		})
+	client := awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) {
+		t.Proxy, t.DialContext = proxyFor, connect
+	})
+	var steps []func(*middleware.Stack) error
+	if o.Transport != nil {
+		steps = append(steps, sendWith(o.Transport))
 	}
 	profile := ""
 	if os.Getenv("AWS_ACCESS_KEY_ID") == "" { // a profile that is named here comes before a web identity
@@ -38,12 +41,27 @@ func findKeys(o Options) (aws.Credentials, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), findTimeout)
 	defer cancel()
 	found, err := config.LoadDefaultConfig(ctx, config.WithHTTPClient(client), config.WithSharedConfigProfile(profile),
-		config.WithRegion(o.Region), config.WithDefaultRegion(defaultRegion))
+		config.WithRegion(o.Region), config.WithDefaultRegion(defaultRegion), config.WithAPIOptions(steps))
 	if err != nil {
 		return aws.Credentials{}, err
 	}
 	keys, err := found.Credentials.Retrieve(ctx)
 	return keys, withoutSecrets(err)
+}
+
+// sendWith makes the last step of each request of the SDK use a transport. A client with that transport would be
+// simpler, but the SDK refuses all clients except its own once a CA bundle is set.
+func sendWith(transport http.RoundTripper) func(*middleware.Stack) error {
+	handler := smithyhttp.NewClientHandler(&http.Client{Transport: transport})
+	send := func(ctx context.Context, in middleware.DeserializeInput, _ middleware.DeserializeHandler) (
+		middleware.DeserializeOutput, middleware.Metadata, error,
+	) {
+		answer, metadata, err := handler.Handle(ctx, in.Request)
+		return middleware.DeserializeOutput{RawResponse: answer}, metadata, err
+	}
+	return func(stack *middleware.Stack) error {
+		return stack.Deserialize.Add(middleware.DeserializeMiddlewareFunc("Transport", send), middleware.After)
+	}
 }
 
 // withoutSecrets shortens the errors of the SDK that can quote the output of a process, or a token.

@@ -8,8 +8,7 @@
 //
 // The keys in [Options] come first. Without them, the AWS SDK looks for credentials as it does for other programs: in
 // AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, in the profiles of ~/.aws, and in the role of a web identity, a
-// container or an EC2 instance. A profile supplies neither the region nor the endpoint of the bucket. Requests are
-// never anonymous.
+// container or an EC2 instance. Requests are never anonymous.
 //
 // A call renews temporary credentials after half of their life, and others after a minute. It does not wait for that
 // while the old ones are valid.

@@ -22,15 +22,16 @@ type Options struct {
 	// Prefix is the folder of the archive, such as "logs/orders". Empty: the whole bucket.
 	Prefix string
 	// Endpoint is the URL of the server, with http or https and without a path. Empty: AWS_ENDPOINT_URL_S3,
-	// AWS_ENDPOINT_URL, or else AWS.
+	// AWS_ENDPOINT_URL, the endpoint_url of the profile or of its service s3, or else AWS.
 	Endpoint string
 	// Region is that of the bucket. Empty: AWS_REGION or AWS_DEFAULT_REGION. Without those, the first call asks AWS for
-	// it, and other servers get us-east-1.
+	// it. The endpoint of a profile gets the region of that profile, and other servers get us-east-1.
 	Region string
 	// AccessKey, SecretKey and the optional SessionToken sign the requests. Empty: see the comment of the package.
 	AccessKey, SecretKey, SessionToken string `json:"-"`
 	// Transport carries all requests, also those for credentials. nil: one that keeps 64 idle connections for a minute,
-	// and honours HTTPS_PROXY, HTTP_PROXY and NO_PROXY.
+	// and honours HTTPS_PROXY, HTTP_PROXY and NO_PROXY. If AWS_CA_BUNDLE or the ca_bundle of the profile names further
+	// authorities, the bucket uses a copy of an *http.Transport that trusts them, too.
 	Transport http.RoundTripper `json:"-"`
 	// VirtualHost puts the bucket into the host name of all requests: BUCKET.HOST/KEY instead of HOST/BUCKET/KEY. Some
 	// providers accept only that form. The endpoint must have a host name, to which the bucket is added. false: only
