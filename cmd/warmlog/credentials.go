@@ -2,15 +2,17 @@ package main
 
 import (
 	"fmt"
-	"os"
 	"strings"
 
 	"github.com/warmlog/warmlog/internal/base/textfile"
 )
 
+// maxCredentials limits the files with a secret or a login.
+const maxCredentials = 64 << 10 // bytes
+
 // readText returns the content of a text file without its byte order mark.
 func readText(path string) ([]byte, error) {
-	data, err := os.ReadFile(path)
+	data, err := textfile.Read(path, maxCredentials)
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/base/textfile"
 	"github.com/warmlog/warmlog/internal/node/groupstate"
 	"github.com/warmlog/warmlog/internal/node/operate"
 	"github.com/warmlog/warmlog/internal/node/purge"
@@ -61,7 +62,7 @@ func readNodeSecrets(path string) ([][]byte, error) {
 	if path == "" {
 		return [][]byte{nil}, nil
 	}
-	whole, err := os.ReadFile(path)
+	whole, err := textfile.Read(path, maxCredentials)
 	trimmed := bytes.TrimSpace(whole)
 	switch {
 	case err != nil:

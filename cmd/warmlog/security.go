@@ -5,11 +5,11 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"os"
 
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog/broker/acl"
 	"github.com/warmlog/warmlog/broker/remoting"
+	"github.com/warmlog/warmlog/internal/base/textfile"
 	"github.com/warmlog/warmlog/internal/node/certs"
 	"github.com/warmlog/warmlog/internal/node/exposure"
 	"github.com/warmlog/warmlog/replication"
@@ -87,7 +87,7 @@ func (f *securityFlags) load() (replication.Security, error) {
 
 // readSecret returns the secret in a file. It may be binary, so only package replication decodes it.
 func readSecret(path string) ([]byte, error) {
-	text, err := os.ReadFile(path)
+	text, err := textfile.Read(path, maxCredentials)
 	if err != nil {
 		return nil, err
 	}

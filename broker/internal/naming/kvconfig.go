@@ -27,6 +27,7 @@ const orderNamespace = "ORDER_TOPIC_CONFIG"
 const (
 	maxValue         = 32 << 10 // bytes; a value must fit into the header of an answer
 	maxConfig        = 4 << 20  // bytes of all pairs, as JSON
+	maxConfigFile    = 64 << 20 // bytes of a file that is read; RocketMQ has no limit for its own
 	maxOrderedQueues = 1 << 16  // of one broker
 )
 
@@ -47,7 +48,7 @@ type kvConfig struct {
 // open reads a file, which may be missing, and selects it for the following changes.
 func (c *kvConfig) open(path string) error {
 	var file kvFile
-	text, err := os.ReadFile(path)
+	text, err := textfile.Read(path, maxConfigFile)
 	if err == nil {
 		err = textfile.DecodeJSON(text, &file)
 	}

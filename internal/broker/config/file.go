@@ -3,12 +3,12 @@ package config
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
+	"github.com/warmlog/warmlog/internal/base/textfile"
 )
 
 // Given has the names that the operator has set: flags, and keys of the configuration file.
@@ -117,12 +117,7 @@ func (s *Settings) raiseToRocketMQ(in source, f *File) {
 }
 
 func readFile(path string) (Properties, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = f.Close() }() // it was only read
-	data, err := io.ReadAll(io.LimitReader(f, maxText+1))
+	data, err := textfile.Read(path, maxText)
 	if err != nil {
 		return nil, err
 	}

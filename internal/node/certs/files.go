@@ -199,7 +199,7 @@ func (s *source) publish() {
 
 // readPEM reads a PEM file. Files that were joined into one can have a byte order mark each.
 func readPEM(path string) ([]byte, error) {
-	data, err := os.ReadFile(path)
+	data, err := textfile.Read(path, textfile.MaxPEM)
 	if err != nil {
 		return nil, err
 	}
