@@ -41,6 +41,10 @@ type fault struct {
 	signal syscall.Signal
 }
 
+// diskFailure stands in the place of a signal: the file system of the process refuses all further calls. As a signal,
+// 0 has no effect.
+const diskFailure syscall.Signal = 0
+
 // roles has the indices of two processes, which may be the same one.
 type roles struct{ leader, coordinator int }
 
@@ -90,7 +94,7 @@ var errRolesChanged = errors.New("the roles have changed")
 // outages returns a function that runs one round of a fault. It has no result for a subject without replication.
 func (b *bench) outages(f fault) func(subject) ([]outage, error) {
 	return func(s subject) ([]outage, error) {
-		if s.openReplica == nil {
+		if s.openReplica == nil || f.signal == diskFailure && s.name != ownName {
 			return nil, nil
 		}
 		for attempt := 1; ; attempt++ {
@@ -109,7 +113,11 @@ func (b *bench) outages(f fault) func(subject) ([]outage, error) {
 
 // outage measures a fault at a new cluster.
 func (b *bench) outage(s subject, f fault) (o outage, err error) {
-	err = b.onLocalDisk(func(d disks) error {
+	storage := b.onLocalDisk
+	if f.signal == diskFailure {
+		storage = b.onVolumes
+	}
+	err = storage(func(d disks) error {
 		g := newProcessGroup(clusterLimit)
 		defer g.close()
 		place := replicaPlace{Subject: s.name, Apart: f.target == coordinatingFollower, Rest: b.rest}

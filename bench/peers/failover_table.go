@@ -17,11 +17,15 @@ var faults = []fault{
 	{"pause after the leader is killed", theLeader, syscall.SIGKILL},
 	{"pause after the leader hangs", theLeader, syscall.SIGSTOP},
 	{"pause after SIGTERM to the leader", theLeader, syscall.SIGTERM},
+	{"the disk of the leader fails", theLeader, diskFailure},
 }
 
 // faultTable measures the selected faults, and prints a row for each of them and each subject.
 func (b *bench) faultTable(out io.Writer) error {
-	selected := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return !selects(b.rows, f.name) })
+	selected := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool {
+		needsRoot := f.signal == diskFailure // so only -rows selects it
+		return !selects(b.rows, f.name) || needsRoot && b.rows == nil
+	})
 	if !b.pauses || len(selected) == 0 {
 		return nil
 	}

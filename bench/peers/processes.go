@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/testing/disktest"
 )
 
 // processGroup runs each replica in a process of its own, so that it can be killed or stopped.
@@ -197,6 +198,9 @@ func (g *processGroup) hit(index int, signal syscall.Signal) error {
 	p := g.processes[index]
 	p.isHit.Store(true)
 	g.ledger.noteFault(time.Now())
+	if signal == diskFailure {
+		return withFile(p.place.Dir, disktest.ShutDownFile)
+	}
 	return p.cmd.Process.Signal(signal)
 }
 

@@ -13,11 +13,13 @@ import (
 
 const (
 	handWiredName = "warmlog, wired by hand"
+	clearTextName = "warmlog without a secret"
 	jetName       = "JetStream"
 )
 
 var serviceSubjects = []subject{
 	{name: ownName, openService: openWarmlogService, openTable: openWarmlogTable},
+	{name: clearTextName, openService: openWarmlogService},
 	{name: handWiredName, openService: openHandWiredService},
 	{name: jetName, openService: openJetService, openTable: openJetTable},
 }

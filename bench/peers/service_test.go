@@ -9,7 +9,7 @@ import (
 )
 
 func TestTablesOfAServiceHaveAllRows(t *testing.T) {
-	for table, rows := range map[string]int{"appends": 10, "jobs": len(jobRows), "tables": 22} {
+	for table, rows := range map[string]int{"appends": 14, "jobs": len(jobRows), "tables": 22} {
 		t.Run(table, func(t *testing.T) {
 			b := bench{
 				service: table, rounds: 1, period: time.Millisecond, jobs: 200, kills: 1, keys: 100, dir: t.TempDir(),

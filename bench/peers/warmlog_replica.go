@@ -12,10 +12,6 @@ import (
 	"github.com/warmlog/warmlog/replication/raftlease"
 )
 
-// fullLoadBytes limits a log under full load, which would otherwise fill the disk within minutes. It is the smallest
-// limit that leaves the segments their default size.
-const fullLoadBytes = 4 << 30
-
 // warmlogReplica is a node with default options, and with a voter of its own. It is wired by hand, so it forwards no
 // call and repeats none, and its voter can run apart from it.
 type warmlogReplica struct {
@@ -26,7 +22,10 @@ type warmlogReplica struct {
 }
 
 func openWarmlogReplica(ctx context.Context, p replicaPlace) (replica, error) {
-	return openWarmlogNode(ctx, p)
+	if p.Apart {
+		return openWarmlogNode(ctx, p)
+	}
+	return joinWarmlog(ctx, p)
 }
 
 func openWarmlogNode(ctx context.Context, p replicaPlace) (_ *warmlogReplica, err error) {
@@ -53,9 +52,6 @@ func openWarmlogNode(ctx context.Context, p replicaPlace) (_ *warmlogReplica, er
 		Replication: replication.Options{
 			Listen: loopback + ":0", Lease: r.lease, Init: p.Index == 0, Network: network,
 		},
-	}
-	if p.FullLoad {
-		o.Store.Retention.MaxBytes = fullLoadBytes
 	}
 	r.node, err = node.Open(ctx, p.Dir, o)
 	if err != nil {

@@ -8,7 +8,15 @@ import (
 	"github.com/warmlog/warmlog/replication"
 )
 
-// warmlogService is a node of package cluster, with default options.
+const (
+	// secret is what a cluster on a network needs. It also makes the nodes encrypt their connections.
+	secret = "the secret of this benchmark"
+	// fullLoadBytes limits a log under full load, which would otherwise fill the disk within minutes. It is the
+	// smallest limit that leaves the segments their default size.
+	fullLoadBytes = 4 << 30
+)
+
+// warmlogService is a node of package cluster, with a secret and otherwise default options.
 type warmlogService struct {
 	warmlogNode
 	address string
@@ -20,7 +28,14 @@ func openWarmlogService(ctx context.Context, p replicaPlace) (service, error) {
 
 func joinWarmlog(ctx context.Context, p replicaPlace) (warmlogService, error) {
 	self := p.Addresses[p.Index]
-	n, err := warmcluster.Open(ctx, p.Dir, warmcluster.Options{Self: self, Peers: p.Addresses})
+	o := warmcluster.Options{Self: self, Peers: p.Addresses}
+	if p.Subject != clearTextName {
+		o.Secret = []byte(secret)
+	}
+	if p.FullLoad {
+		o.Node.Store.Retention.MaxBytes = fullLoadBytes
+	}
+	n, err := warmcluster.Open(ctx, p.Dir, o)
 	return warmlogService{warmlogNode{n}, self}, err
 }
 

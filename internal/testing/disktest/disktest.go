@@ -85,7 +85,7 @@ func ShutDown(t testing.TB, dir string) {
 	t.Helper()
 	f, err := os.Open(dir)
 	must(t, err)
-	must(t, errors.Join(shutDown(f), f.Close()))
+	must(t, errors.Join(ShutDownFile(f), f.Close()))
 }
 
 // Unmount unmounts a file system before the end of the test.

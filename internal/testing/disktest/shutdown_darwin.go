@@ -5,4 +5,5 @@ import (
 	"os"
 )
 
-func shutDown(*os.File) error { return errors.ErrUnsupported }
+// ShutDownFile needs Linux.
+func ShutDownFile(*os.File) error { return errors.ErrUnsupported }
