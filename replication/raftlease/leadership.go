@@ -104,6 +104,30 @@ func (s *session) passLead(to voterID) error {
 	})
 }
 
+// abdicate lets another member stand for election at once, because a write of this leader has failed. The master
+// usually has the same disk, and its release of the lease needs a leader that can write. Without this request, the
+// others would first wait for their timeouts, and could then split their votes, which pauses appends for seconds.
+//
+// passLead cannot do this, because it needs the main loop of Raft, which repeats the write.
+func (t *transport) abdicate(term uint64) {
+	s := t.s
+	if t.abdicated.Swap(term) == term {
+		return
+	}
+	members := s.members()
+	others := slices.DeleteFunc(s.v.book.look().of(s.group), func(other sighting) bool {
+		return other.card.ID == s.id || !members.get(other.card.ID).Votes
+	})
+	if len(others) == 0 || others[0].card.Progress.Term > term { // the latter: they have had their election
+		return
+	}
+	// The members vote only for a log that is not behind their own.
+	best := slices.MaxFunc(others, func(a, b sighting) int { return byLog(a.card, b.card) }).card.ID
+	request := raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
+	// After a failure, the timeouts of the others apply.
+	_ = t.TimeoutNow(raft.ServerID(best), raft.ServerAddress(best), &request, &raft.TimeoutNowResponse{})
+}
+
 // resign passes the lead of the voters on, so that they need no timeout and no election when this one stops.
 func (s *session) resign() {
 	seen, members := s.v.book.look().of(s.group), s.members()

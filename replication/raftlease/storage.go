@@ -148,24 +148,30 @@ func (s *storage) update(ctx context.Context, change func(*saved)) error {
 	defer s.pending.Store(nil)
 	next := *s.get()
 	change(&next)
-	for attempt := (write{began: time.Now()}); ctx.Err() == nil; wake.Pause(ctx, pollPause) {
-		s.pending.Store(new(attempt))
-		if attempt.err = s.file.Write(&next); attempt.err == nil {
+	began := time.Now()
+	for s.pending.Store(&write{began: began}); ctx.Err() == nil; wake.Pause(ctx, pollPause) {
+		err := s.file.Write(&next)
+		if err == nil {
 			s.content.Store(&next)
 			return nil
 		}
+		s.pending.Store(&write{began, err})
 	}
 	return ctx.Err()
 }
+
+var errUnwritable = errors.New("the voter cannot write its state")
 
 // stall returns an error while a write hangs or fails. The voter then sends nothing as the leader, so that the others
 // elect one that can write.
 func (s *storage) stall() error {
 	switch w := s.pending.Load(); {
-	case w == nil || time.Since(w.began) < s.pace().stall():
+	case w == nil:
 		return nil
 	case w.err != nil:
-		return fmt.Errorf("the voter cannot write its state: %w", w.err)
+		return fmt.Errorf("%w: %w", errUnwritable, w.err)
+	case time.Since(w.began) < s.pace().stall():
+		return nil
 	}
 	return fmt.Errorf("a write of the voter in %s hangs", s.paths)
 }

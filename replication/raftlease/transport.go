@@ -3,9 +3,11 @@ package raftlease
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -22,6 +24,8 @@ type transport struct {
 	*raft.NetworkTransport
 	s     *session
 	inbox inbox
+
+	abdicated atomic.Uint64 // the last term in which abdicate has run
 }
 
 func newTransport(s *session, logger hclog.Logger) *transport {
@@ -53,6 +57,8 @@ func (t *transport) deliver(to raft.ServerID, term uint64, attempt func() error)
 		err := t.s.v.storage.stall()
 		if err == nil {
 			err = attempt()
+		} else if errors.Is(err, errUnwritable) {
+			t.abdicate(term)
 		}
 		if err == nil || !t.s.isLeaderOf(voterID(to), term) {
 			return err

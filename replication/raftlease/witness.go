@@ -73,8 +73,7 @@ func (s *session) replaceLeader(leader *card, in inbox) (stands bool) {
 	}
 	own := witnesses[s.id]
 	for _, other := range witnesses {
-		a, b := other.Last, own.Last
-		if cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Index, b.Index), cmp.Compare(other.ID, own.ID)) > 0 {
+		if byLog(other, own) > 0 {
 			return false
 		}
 	}
@@ -84,6 +83,12 @@ func (s *session) replaceLeader(leader *card, in inbox) (stands bool) {
 	// As after a transfer of the lead, the others vote although they still have a leader.
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}
 	return in.call(raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: header}}).Error == nil
+}
+
+// byLog orders cards by the last entries of their logs, and equal ones by their IDs.
+func byLog(a, b *card) int {
+	x, y := a.Last, b.Last
+	return cmp.Or(cmp.Compare(x.Term, y.Term), cmp.Compare(x.Index, y.Index), cmp.Compare(a.ID, b.ID))
 }
 
 // isOfHolder reports whether this voter leads, and a card shows the present term of the lease.
