@@ -86,7 +86,7 @@ func newSample(t *testing.T) *sample {
 func newSampleWithTests(t *testing.T) *sample {
 	long.Test(t)
 	s := newSample(t)
-	for _, name := range []string{"plain", "tests/crash", "tests/cluster", "tests/upgrade", "tests/repo"} {
+	for _, name := range []string{"plain", "node", "tests/crash", "tests/cluster", "tests/upgrade", "tests/repo"} {
 		s.write(name+"/sample_test.go", strings.ReplaceAll(sampleTests, "PACKAGE", filepath.Base(name)))
 	}
 	for _, name := range []string{"offline", "tests/faults", "tests/install"} {
@@ -164,17 +164,19 @@ func TestOptionsChooseTests(t *testing.T) {
 	for arguments, want := range map[string][]string{
 		"--quick": slices.Concat(
 			runs("plain", true, unmarked...), runs("cluster", true, unmarked...), runs("upgrade", true, unmarked...),
-			runs("repo", true, unmarked...)),
+			runs("repo", true, unmarked...), runs("node", true, unmarked...)),
 		"--all": slices.Concat(
 			runs("plain", false, withLong...), runs("crash", false, withLong...), runs("cluster", false, withLong...),
-			runs("repo", false, withLong...)),
+			runs("repo", false, withLong...), runs("node", false, withLong...)),
 		"--only releases": runs("upgrade", false, withLong...),
 		"--strict --only tests,crashes": slices.Concat(
 			runs("plain", true, "Plain"), runs("plain", false, "WithoutRace", "Long", "Strict"),
 			runs("crash", false, withLong...), runs("crash", false, "Strict"),
+			runs("node", false, withLong...), runs("node", false, "Strict"),
 			runs("repo", false, withLong...), runs("repo", false, "Strict")),
 		"--full --only tests": slices.Concat(
 			runs("plain", true, "Plain"), runs("plain", false, withLong...), runs("plain", false, "Strict", "Full"),
+			runs("node", true, "Plain"), runs("node", false, withLong...), runs("node", false, "Strict", "Full"),
 			runs("repo", false, withLong...), runs("repo", false, "Strict", "Full")),
 	} {
 		t.Run(arguments, func(t *testing.T) {

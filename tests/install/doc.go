@@ -5,7 +5,7 @@
 // git repository, and as a module zip behind a file:// proxy. From each it compiles all packages and runs
 // testdata/program.go in a new module, installs the tool, and checks --version and the demo.
 //
-//	WARMLOG_TESTS=long go test ./tests/install
+//	WARMLOG_TESTS=full go test ./tests/install
 //
 // That version goes into a temporary module cache. The dependencies come from the user's module cache, which the
 // configured proxy completes first. No other host is contacted. The builds use -trimpath, so that the build cache

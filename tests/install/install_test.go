@@ -125,7 +125,7 @@ func publishZip(s *shell, tree string) {
 
 // The subtests run in turn and use the same version, so that the second one finds its packages in the build cache.
 func TestLibraryAndToolWorkOutsideTheCheckout(t *testing.T) {
-	long.Test(t)
+	long.Full(t)
 	user := &shell{t: t, env: os.Environ()}
 	proxy := dependencyProxy(user)
 	buildCache := user.run(checkout, "go", "env", "GOCACHE")

@@ -178,7 +178,11 @@ func chooseSeeds(t *testing.T) []uint64 {
 	t.Helper()
 	if *firstSeed == 0 && *seedCount == 0 {
 		long.Test(t)
-		return slices.Concat(seedRange(1, fixedSeeds), aimedSeeds(""), forwardingSeeds, tableSeeds)
+		var general []uint64
+		if long.IsFull(t) {
+			general = seedRange(1, fixedSeeds)
+		}
+		return slices.Concat(general, aimedSeeds(""), forwardingSeeds, tableSeeds)
 	}
 	return seedRange(max(*firstSeed, 1), max(*seedCount, 1))
 }
