@@ -176,6 +176,12 @@ const (
 	// Remedy: Check the disk. Start a node that has the records, or let them expire. See docs/backup.md#corruption.
 	CorruptRecords = "corrupt-records"
 
+	// CorruptFiles: a file with state did not match its checksum. It was set aside as "NAME.corrupt-TIME", and the node
+	// has recovered as from a lost file. The condition lasts until you remove the files that its cause names.
+	// Remedy: Check the disk. If you have edited the file, remove its member "warmlogChecksum", and put it back while
+	// the process is stopped. See docs/reference/conditions.md#corrupt-files.
+	CorruptFiles = "corrupt-files"
+
 	// SegmentMissing: the file of a segment is missing, although retention has not deleted it. Consumers get all other
 	// messages, and are told of these as of corrupt ones. Waiting messages and work queues that need its records
 	// wait, and backups and uploads to the archive fail. The condition lasts until a replica has supplied the segment,

@@ -136,6 +136,9 @@ func (s *Store) probeLoop(ctx context.Context) {
 		syncs.Check()
 		s.probeFiles()
 		s.probeSpace(ctx)
+		if s.health.IsSet(health.CorruptFiles, "") { // only Open finds further ones
+			s.health.ReviewFilesAside()
+		}
 	}
 }
 

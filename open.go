@@ -85,7 +85,8 @@ func OpenContext(ctx context.Context, dir string, o Options) (*Store, error) {
 // open opens the store in an existing directory, in these steps:
 //
 //  1. Refuse the format of a later release, and unsupported features of RocketMQ, before any file changes.
-//  2. Take the write lock, call Events.Locked, and open the state file. Complete an interrupted StartOver.
+//  2. Take the write lock, set corrupt files with state aside, call Events.Locked, and open the state file. Complete an
+//     interrupted StartOver.
 //  3. List segments and queues. Note unexpected files and missing segments, and remove the files of deleted queues.
 //  4. Make a plan from the state file, the queue table and the end of the log. The state file is trusted only if it
 //     matches RocketMQ's checkpoint file, because otherwise a RocketMQ broker has written the store since. A log that
@@ -177,6 +178,7 @@ func open(ctx context.Context, dir string, o Options) (_ *Store, err error) {
 		// The conditions must be right from the first question on.
 		_, _ = s.health.Measure(s.retention.DiskLimits) // MeasureLoop reports an error
 		s.probeSpace(ctx)
+		s.health.ReviewFilesAside()
 	}
 	s.startLoops()
 	if !s.readOnly {
@@ -530,6 +532,9 @@ func (s *Store) lockStore(ctx context.Context) error {
 	if err := layout.Protect(s.paths); err != nil { // some file systems have fixed modes
 		s.options.Logger.Warn("other accounts may be able to read the store: correct its owner, modes or mount options",
 			"error", err)
+	}
+	if err := layout.SetCorruptFilesAside(s.paths, s.options.Logger); err != nil {
+		return err
 	}
 	if locked := s.options.Events.Locked; locked != nil {
 		if err := locked(); err != nil {

@@ -120,6 +120,11 @@ var tableLosses = map[string]func(path string, older []byte) error{
 	"torn": func(path string, older []byte) error {
 		return errors.Join(os.WriteFile(path, nil, 0o644), os.WriteFile(path+".bak", older, 0o644))
 	},
+	"corrupt": func(path string, older []byte) error {
+		text, err := os.ReadFile(path)
+		flipped := strings.Replace(string(text), `"720"`, `"020"`, 1)
+		return errors.Join(err, os.WriteFile(path, []byte(flipped), 0o644), os.WriteFile(path+".bak", older, 0o644))
+	},
 	"missing": func(path string, older []byte) error {
 		return errors.Join(os.Remove(path), os.WriteFile(path+".bak", older, 0o644))
 	},

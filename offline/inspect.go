@@ -105,6 +105,9 @@ func Inspect(ctx context.Context, s *warmlog.Store) (*Info, error) {
 	for _, loss := range losses {
 		i.Notes = append(i.Notes, loss.Error())
 	}
+	for _, c := range layout.CorruptFiles(paths) {
+		i.Notes = append(i.Notes, c.Error())
+	}
 	if i.QueueFileSize == 0 {
 		i.QueueFileSize = consumequeue.DefaultFileSize
 	}

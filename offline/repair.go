@@ -45,6 +45,7 @@ const (
 	moveObstacle    = "move what has the name of a future segment to quarantine"
 	rebuildQueue    = "move the queue file to quarantine and rebuild it from the log"
 	rebuildIndex    = "move the index to quarantine and rebuild it from the log"
+	setAside        = "set the corrupt file with state aside, so that it counts as lost"
 	keepRecord      = "keep the corrupt record, which readers skip"
 	completeDerived = "complete the queues and the index from the log"
 )
@@ -157,6 +158,8 @@ func planRepair(ctx context.Context, dir string, o warmlog.Options) (*Repaired, 
 	v, err := verify(ctx, store, o.Events.Progress, func(c *message.CorruptionError) {
 		switch dir := filepath.Dir(c.File); {
 		case errors.Is(c, errObstacle), errors.Is(c, errNoDirectory), errors.Is(c, warmlog.ErrLogMissing):
+		case dir == paths.Config(), dir == filepath.Dir(paths.State()): // Open does that
+			add(setAside, c.File, c)
 		case unknown.explain(c):
 		case dir == paths.CommitLog():
 			add(keepRecord, c.File, c)

@@ -29,10 +29,10 @@ type Verification struct {
 	Behind       []string `json:"-"`      // notes about missing queue and index entries, which the next writer adds
 }
 
-// Verify reads the whole log, all queue files and the index, and compares them. It calls corrupt for each
-// mismatch, with the file, the offset in it, and the kind. A torn tail, which recovery removes, is no
-// corruption. Neither are queue and index entries that are not written yet. Verification.Notes lists both.
-// progress may be nil.
+// Verify reads the whole log, all queue files and the index, and compares them. It also verifies the checksums of the
+// files with state, such as config/topics.json. It calls corrupt for each mismatch, with the file, the offset in it,
+// and the kind. A torn tail, which recovery removes, is no corruption. Neither are queue and index entries that are
+// not written yet. Verification.Notes lists both. progress may be nil.
 //
 // A part of the log that is missing, although retention has not deleted it, is a corruption that is also a
 // [warmlog.ErrLogMissing]. Verify fails if the directory is no store.
@@ -77,6 +77,9 @@ func verify(
 		v.report(loss)
 	}
 	paths := parts.Of(s).Paths
+	for _, c := range layout.CorruptFiles(paths) {
+		v.report(c)
+	}
 	_, err = os.Stat(paths.ConsumeQueueExt())
 	v.ext = err == nil
 	defer func() {

@@ -87,5 +87,5 @@ func NewFile(path string, from Origin) *File { return &File{tables.NewFile(path,
 
 // Save replaces the content of the file, and the backup by the content before. It returns when both are on disk. A
 // crash at any moment leaves one of them complete, and [LoadOffsets] finds it. Content that is the same as before is
-// not written again.
+// not written again. The file gets the member warmlogChecksum, which a later edit must remove.
 func (f *File) Save(text []byte) error { return f.inner.Save(text) }

@@ -69,6 +69,7 @@ var drills = []drill{
 	{"clock-steps", drillClockSteps, func(r *run) bool { return r.hasFeature("timers") }},
 	{"corrupt-record", drillCorruption, func(r *run) bool { return !r.limits.isSet }},
 	{"missing-segment", drillMissingSegment, (*run).fillsSegments},
+	{"corrupt-file", drillCorruptFile, nil},
 	{"silent-corruption", drillSilentCorruption, func(r *run) bool { return !r.limits.isSet }},
 	{"bad-bucket", drillBadBucket, (*run).hasArchive},
 	{"bad-bucket", drillBadBucket, (*run).hasArchive},

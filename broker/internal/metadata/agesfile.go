@@ -87,8 +87,9 @@ func (t *Tables) completeAges(
 		return
 	}
 	isMissing := origin.Path == ""
-	// RocketMQ writes neither digests nor stamps, and its topics have no ages.
-	mayHaveHadAges := last.Entries != nil || c.Stamps != nil
+	// RocketMQ writes neither digests, stamps nor checksums, and its topics have no ages.
+	paths := layout.Store(t.o.Dir)
+	mayHaveHadAges := last.Entries != nil || c.Stamps != nil || paths.IsAside(paths.Topics())
 	isOlder := c.Version.Counter < last.Version.Counter && c.Version.Timestamp < last.Version.Timestamp
 	switch {
 	case mayHaveHadAges && (isMissing || origin.Why != nil || isOlder):

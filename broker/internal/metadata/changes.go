@@ -106,9 +106,10 @@ func (l *changeLog) write(added []batch) error {
 
 func encodeBatches(f *os.File, batches []batch) error {
 	var text bytes.Buffer
-	lines := json.NewEncoder(&text)
 	for _, b := range batches {
-		_ = lines.Encode(b) // cannot fail
+		line, _ := json.Marshal(b) // cannot fail
+		text.Write(layout.AddChecksum(line))
+		text.WriteByte('\n')
 	}
 	_, err := f.Write(text.Bytes())
 	return err
@@ -138,7 +139,7 @@ func (l *changeLog) trim(saved map[string]tables.DataVersion) (err error) {
 	return nil
 }
 
-// load returns the batches of the file, up to a line that a crash has left incomplete.
+// load returns the batches of the file, up to a line that is corrupt, or that a crash has left incomplete.
 func (l *changeLog) load() (batches []batch, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -149,7 +150,7 @@ func (l *changeLog) load() (batches []batch, err error) {
 	l.exists = true
 	for line := range bytes.Lines(text) {
 		var b batch
-		if json.Unmarshal(line, &b) != nil {
+		if layout.VerifyChecksum(l.path, line) != nil || json.Unmarshal(line, &b) != nil {
 			break
 		}
 		batches = append(batches, b)

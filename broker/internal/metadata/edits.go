@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/warmlog/warmlog/broker/internal/protocol"
-	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/catalog"
 )
@@ -90,7 +90,8 @@ func (t *Tables) digestsPath() string { return filepath.Join(t.o.Dir, "warmlog",
 
 // loadDigests returns the digests, or none if their file cannot be used.
 func (t *Tables) loadDigests() (saved digests) {
-	if text, err := os.ReadFile(t.digestsPath()); err != nil || json.Unmarshal(text, &saved) != nil {
+	text, err := os.ReadFile(t.digestsPath())
+	if err != nil || layout.VerifyChecksum(t.digestsPath(), text) != nil || json.Unmarshal(text, &saved) != nil {
 		return digests{}
 	}
 	return saved
@@ -114,7 +115,10 @@ func (t *Tables) SaveDigests() error {
 		Groups: digestTable(&now.Groups.Configs, (*tables.Group).Encode),
 	})
 	if err == nil {
-		err = fsutil.WriteFile(t.digestsPath(), text, 0o640) // a torn file counts as a missing one
+		err = layout.Replace(t.digestsPath(), func(f *os.File) error {
+			_, err := f.Write(layout.AddChecksum(text))
+			return err
+		})
 	}
 	if err == nil {
 		t.files.digested = &versions

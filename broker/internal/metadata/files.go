@@ -95,7 +95,13 @@ func (t *Tables) Save() error {
 		return ErrClosed
 	}
 	delays := t.Delays()
-	return errors.Join(t.saveConfigsLocked(), t.files.delays.Save(delays.Encode()))
+	err := errors.Join(t.saveConfigsLocked(), t.files.delays.Save(delays.Encode()))
+	if err == nil {
+		// A backup takes the place of a corrupt file, so it must not restore a permission that the last change has
+		// withdrawn. After a failure the next call tries again.
+		_, _ = t.files.topics.RenewBackup(), t.files.groups.RenewBackup()
+	}
+	return err
 }
 
 // SaveConfigs writes the topics and the groups. Concurrent callers share one write.

@@ -11,7 +11,8 @@
 //
 // An entry that an operator has edited in a file gets a new stamp, so that it replaces those of other brokers. A
 // topic with messages returns if it is only removed from the file. If a crash has torn a file, the broker warns, uses
-// its previous version NAME.bak, and keeps the torn one as NAME.torn-TIME.
+// its previous version NAME.bak, and keeps the torn one as NAME.torn-TIME. A file that does not match its checksum is
+// gone before Load, because the store has set it aside. So an edit must remove that member.
 //
 // Lock order: Tables.saving, changeLog.mu, the locks of one table, Tables.mu.
 package metadata

@@ -17,6 +17,7 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/base/textfile"
+	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/tables"
 )
 
@@ -80,7 +81,9 @@ func (t *Users[U]) Reload() error {
 	defer t.mu.Unlock()
 	stored := new(tables.Configs[U])
 	text, err := os.ReadFile(t.path)
-	if errors.Is(err, fs.ErrNotExist) {
+	// A corrupt file counts as lost, so only the administrator is admitted until the log or another broker brings the
+	// users. The store keeps a copy of it, and reports that.
+	if errors.Is(err, fs.ErrNotExist) || layout.VerifyChecksum(t.path, text) != nil {
 		t.saved = nil
 		return nil
 	} else if err == nil {
@@ -160,7 +163,7 @@ func encodeUsers[U any](u *tables.Configs[U]) []byte {
 func (t *Users[U]) Save() (err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if now := t.users.Load(); now != t.saved {
+	if now := t.users.Load(); now != t.saved || layout.LacksChecksum(t.path) {
 		if err = t.write(encodeUsers(now)); err == nil {
 			t.saved = now
 		}
@@ -173,7 +176,7 @@ func (t *Users[U]) write(text []byte) error {
 	dir, temp := filepath.Dir(t.path), t.path+".tmp"
 	err := fsutil.MkdirAll(dir, 0o750)
 	if err == nil {
-		err = fsutil.WriteFile(temp, text, 0o600)
+		err = fsutil.WriteFile(temp, layout.AddChecksum(text), 0o600)
 	}
 	if err == nil {
 		err = fsutil.SyncEach([]string{temp})

@@ -116,7 +116,7 @@ func replaceFile(path string, text []byte) error {
 		return err
 	}
 	return layout.Replace(path, func(f *os.File) error {
-		_, err := f.Write(text)
+		_, err := f.Write(layout.AddChecksum(text))
 		return err
 	})
 }

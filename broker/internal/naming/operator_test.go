@@ -221,6 +221,23 @@ func TestPairsAreLimited(t *testing.T) {
 	o.put(remoting.Success, "other", "more", strings.Repeat("v", 100))
 }
 
+func TestCorruptPairsAreSetAside(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "kvConfig.json")
+	open := func(s *Server) error { return s.OpenConfig(path) }
+	operate(t, open).put(remoting.Success, orderNamespace, "Orders", "a:9")
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(path, []byte(strings.Replace(string(text), "a:9", "a:1", 1)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	operate(t, open).want(remoting.QueryNotFound, remoting.GetKVConfig, "namespace", orderNamespace, "key", "Orders")
+	if kept, err := filepath.Glob(path + ".corrupt-*"); len(kept) != 1 {
+		t.Errorf("kept are %q: %v", kept, err)
+	}
+}
+
 func TestFaultsOfConfigFileAreReported(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "kvConfig.json")
 	o := operate(t, func(s *Server) error { return s.OpenConfig(path) })

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/base/textfile"
+	"github.com/warmlog/warmlog/internal/files/layout"
 )
 
 // rosterFile is the name of the roster's file, beside that of the key-value pairs.
@@ -62,6 +63,7 @@ func (r *roster) open(path string) error {
 	text, err := os.ReadFile(path)
 	if err == nil {
 		err = textfile.DecodeJSON(text, &groups)
+		delete(groups, layout.ChecksumMember)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -3,6 +3,7 @@ package naming
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math"
@@ -17,6 +18,7 @@ import (
 	"github.com/warmlog/warmlog/internal/base/fault"
 	"github.com/warmlog/warmlog/internal/base/logqueue"
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/node/certs"
 )
 
@@ -87,7 +89,11 @@ func NewServer(o remoting.Options) *Server {
 
 // OpenConfig implements nameservice.Server.OpenConfig.
 func (s *Server) OpenConfig(path string) error {
-	if err := s.roster.open(filepath.Join(filepath.Dir(path), rosterFile)); err != nil {
+	roster := filepath.Join(filepath.Dir(path), rosterFile)
+	if err := errors.Join(layout.SetAsideIfCorrupt(path, s.log), layout.SetAsideIfCorrupt(roster, s.log)); err != nil {
+		return err
+	}
+	if err := s.roster.open(roster); err != nil {
 		s.log.Warn("the names of brokers are lost, so the first routes may be incomplete", "error", err)
 	}
 	return s.config.open(path)

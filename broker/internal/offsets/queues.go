@@ -62,6 +62,9 @@ func (o *Offsets) reads(p nodeoffsets.Position) (bool, error) {
 // ReadsAll reports whether a group that has no progress in a queue begins with its first message, whatever the settings
 // of its consumers. empty is that of Young.
 func (o *Offsets) ReadsAll(topic, group string, queue int32, empty bool) (bool, error) {
+	if o.table.MayLackGroups() {
+		return true, nil
+	}
 	if added, err := o.IsAdded(topic, group, queue); added || err != nil {
 		return added, err
 	}

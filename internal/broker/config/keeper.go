@@ -45,6 +45,8 @@ type Keeper struct {
 	mu    sync.Mutex
 	saved map[string]kept // the content of the file, by setting; guarded by mu
 	open  bool            // the file may be written; guarded by mu
+	// isCorrupt is set until a save replaces a file that does not match its checksum. Guarded by mu.
+	isCorrupt bool
 }
 
 // NewKeeper returns a keeper whose settings are the configured ones until Load.
@@ -70,10 +72,14 @@ func (k *Keeper) Load() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	saved, err := readChanges(k.path())
-	if err != nil {
+	k.isCorrupt = errors.Is(err, layout.ErrChecksum)
+	if err != nil && !k.isCorrupt {
 		return fmt.Errorf("%s: %w; remove the file to drop the changes of settings", k.path(), err)
 	}
 	s := k.configured
+	if k.isCorrupt { // a lost change may have raised a limit, so none deletes until an operator sets it again
+		s.Retention.MaxAge, s.Retention.MaxBytes, s.Retention.DeleteAbove = 0, 0, 0
+	}
 	for _, r := range s.Table() {
 		if value, holds := k.valueOf(saved[r.Name], r); holds && r.Live {
 			if _, err := r.apply(&Properties{{Key: r.Name, Value: value}}); err != nil {
@@ -113,10 +119,14 @@ func readChanges(path string) (changes map[string]kept, err error) {
 		return nil, nil
 	}
 	if err == nil {
+		err = layout.VerifyChecksum(path, data)
+	}
+	if err == nil {
 		data, err = textfile.Decode(data)
 	}
 	if err == nil {
 		err = json.Unmarshal(data, &changes)
+		delete(changes, layout.ChecksumMember)
 	}
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 		err = fmt.Errorf("offset %d: %w", syntax.Offset, err)
@@ -218,23 +228,24 @@ func (k *Keeper) Save() error {
 
 func (k *Keeper) saveLocked() error {
 	changes := k.changes()
-	if !k.open || maps.Equal(changes, k.saved) {
+	isCurrent := !k.isCorrupt && maps.Equal(changes, k.saved)
+	if !k.open || isCurrent {
 		return nil
 	}
 	dir := filepath.Dir(k.path())
 	err := fsutil.MkdirAll(dir, 0o750)
 	if err == nil {
 		err = layout.Replace(k.path(), func(f *os.File) error {
-			encoder := json.NewEncoder(f)
-			encoder.SetIndent("", "\t")
-			return encoder.Encode(changes)
+			text, _ := json.MarshalIndent(changes, "", "\t") // cannot fail
+			_, err := f.Write(append(layout.AddChecksum(text), '\n'))
+			return err
 		})
 	}
 	if err == nil {
 		err = fsutil.SyncDir(filepath.Dir(dir))
 	}
 	if err == nil {
-		k.saved = changes
+		k.saved, k.isCorrupt = changes, false
 	}
 	return err
 }

@@ -80,6 +80,27 @@ func TestChangeHoldsUntilItsSettingIsConfiguredDifferently(t *testing.T) {
 	wantFlags(t, start(t, s, "in-sync").Now(), "in-sync=0 slave-read=true retention=0s") // they do not return
 }
 
+func TestNoLimitDeletesAfterAFlippedBitInTheChanges(t *testing.T) {
+	s := Defaults()
+	s.Dir, s.Retention.MaxAge, s.Retention.DeleteAbove = t.TempDir(), time.Hour, 85
+	k := start(t, s, "retention", "disk-limits")
+	if err := change(k, "fileReservedTime=900"); err != nil {
+		t.Fatal(err)
+	}
+	text, err := os.ReadFile(k.path())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(k.path(), []byte(strings.Replace(string(text), "900h", "100h", 1)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 { // the first start replaces the file
+		if r := start(t, s, "retention", "disk-limits").Now().Retention; r.MaxAge != 0 || r.DeleteAbove != 0 {
+			t.Errorf("the limits are %+v", r)
+		}
+	}
+}
+
 func TestChangeTurnsOnOnlyItsOwnLimit(t *testing.T) {
 	s := Defaults()
 	s.Dir = t.TempDir()

@@ -16,7 +16,8 @@
 //
 // Other packages keep their small JSON files with one of three types. A [Sealed] file has a checksum and is replaced
 // as a whole. An [Amendable] file can be large, so changes are added to it. A [Mirrored] value is overwritten in place
-// in two files, so that it needs one sync and no new space.
+// in two files, so that it needs one sync and no new space. A file that RocketMQ reads or a user edits gets its
+// checksum from [AddChecksum]. corruption.go lists all JSON files with state, and sets corrupt ones aside.
 //
 // # Changing a format
 //

@@ -1,6 +1,7 @@
 package layout
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -39,8 +40,8 @@ type Takeover struct {
 
 func (s Store) Takeover() string { return s.in("warmlog/takeover") }
 
-// ReadTakeover returns the state of the takeover of a store. A torn file counts as [Found], from which all steps can be
-// repeated.
+// ReadTakeover returns the state of the takeover of a store. A torn or corrupt file counts as [Found], from which all
+// steps can be repeated.
 func ReadTakeover(s Store) Takeover {
 	if writtenByRocketMQ(s) {
 		return foundTakeover(s)
@@ -49,7 +50,8 @@ func ReadTakeover(s Store) Takeover {
 		return Takeover{}
 	}
 	var t Takeover
-	if text, err := os.ReadFile(s.Takeover()); err != nil || json.Unmarshal(text, &t) != nil || t.Stage == NoTakeover {
+	text, err := os.ReadFile(s.Takeover())
+	if cmp.Or(err, VerifyChecksum(s.Takeover(), text), json.Unmarshal(text, &t)) != nil || t.Stage == NoTakeover {
 		return Takeover{Stage: Found}
 	}
 	return t
@@ -89,7 +91,7 @@ func WriteTakeover(s Store, t Takeover) error {
 		err = fsutil.MkdirAll(filepath.Dir(path), 0o750)
 	}
 	if err == nil {
-		err = fsutil.WriteFile(path, text, 0o640)
+		err = fsutil.WriteFile(path, AddChecksum(text), 0o640)
 	}
 	if err == nil || fsutil.NoSpace(err) && exists(path) {
 		err = fsutil.SyncEach([]string{path, filepath.Dir(path), string(s)})

@@ -61,6 +61,8 @@ type Source struct {
 	Fork *Fork `json:"fork,omitempty"`
 	// LostCommits is the physical offset below which groups may have consumed more messages than the table shows.
 	LostCommits int64 `json:"lostCommits,omitempty"`
+	// LacksGroups is set if the table has begun empty, because its file was corrupt and had no backup.
+	LacksGroups bool `json:"lacksGroups,omitempty"`
 }
 
 // Queues answers the questions of a table about its log. The table calls it with its lock held.

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/warmlog/warmlog/internal/base/fastjson"
+	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -128,6 +129,10 @@ func (c *cursor) entries(entry func(name string, at int) error) error {
 func (c *cursor) fields(member func(name string, at int) error) error {
 	seen := make(map[string]bool)
 	return c.entries(func(name string, at int) error {
+		if name == layout.ChecksumMember { // it holds only for this text, so no table keeps it
+			c.raw()
+			return nil
+		}
 		if seen[name] {
 			return c.twice(name, at)
 		}

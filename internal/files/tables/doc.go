@@ -52,8 +52,8 @@
 //
 // # Validation
 //
-// A file is used as a whole or not at all. It is corrupt if a name occurs twice, a table is missing, a value has
-// another type, or a number is not written as Java writes it or is out of range. A member that is null counts as
-// absent. Unknown members are kept ([Members]). Only entries that a broker stores without a check are ignored instead:
-// see [Offsets].
+// A file is used as a whole or not at all. It is corrupt if it has a checksum and does not match it (see
+// layout.VerifyChecksum), a name occurs twice, a table is missing, a value has another type, or a number is not written
+// as Java writes it or is out of range. A member that is null counts as absent. Unknown members are kept ([Members]).
+// Only entries that a broker stores without a check are ignored instead: see [Offsets].
 package tables

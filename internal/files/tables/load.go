@@ -10,6 +10,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/base/textfile"
 	"github.com/warmlog/warmlog/internal/files/kinds"
+	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -84,6 +85,9 @@ func readFile[T any](path string, decode func(*cursor) (*T, error)) (*T, Origin,
 	if err != nil {
 		return nil, Origin{}, err
 	}
+	if err := layout.VerifyChecksum(path, data); err != nil {
+		return nil, Origin{}, err
+	}
 	src, err := textfile.Decode(data)
 	if err != nil {
 		return nil, Origin{}, &message.CorruptionError{File: path, Err: fmt.Errorf("%w: %w", ErrNotJSON, err)}
@@ -113,6 +117,9 @@ func locate(err error, text []byte) error {
 
 // parse decodes a text from another source than a file, which from describes in errors.
 func parse[T any](from string, src []byte, decode func(*cursor) (*T, error)) (*T, error) {
+	if err := layout.VerifyChecksum(from, src); err != nil { // the text can be that of a file, as in an archive
+		return nil, err
+	}
 	c, err := newCursor(from, src)
 	if err != nil {
 		return nil, err

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
+	"github.com/warmlog/warmlog/internal/files/layout"
 )
 
 // File writes one of the files and its backup. It must not be used concurrently.
@@ -16,6 +17,8 @@ type File struct {
 	path string
 	good bool // the file at path was decoded, or written by Save
 	last []byte
+	// hasOlderBackup is set if the backup lacks the change of the last Save.
+	hasOlderBackup bool
 }
 
 // NewFile returns the file at a path. from is the Origin that Load returned, or zero if there was no file. With it, a
@@ -29,16 +32,24 @@ func NewFile(path string, from Origin) *File { return &File{path: path, good: fr
 //	make the file the backup, unless it is corrupt
 //	rename the temporary file to the file
 //
-// Content that is the same as before is not written again.
+// The file gets a checksum. Content that is the same as before is not written again.
 func (f *File) Save(text []byte) error {
 	if f.good && f.last != nil && bytes.Equal(text, f.last) {
 		return nil
 	}
+	if err := f.write(text); err != nil {
+		return err
+	}
+	f.good, f.last, f.hasOlderBackup = true, bytes.Clone(text), true
+	return nil
+}
+
+func (f *File) write(text []byte) error {
 	if err := fsutil.MkdirAll(filepath.Dir(f.path), 0o750); err != nil {
 		return err
 	}
 	temp := f.path + ".tmp"
-	err := writeSynced(temp, text)
+	err := writeSynced(temp, layout.AddChecksum(text))
 	if err == nil && f.good {
 		err = f.backUp()
 	}
@@ -53,8 +64,18 @@ func (f *File) Save(text []byte) error {
 	if err != nil {
 		return fmt.Errorf("save %s: %w", f.path, err)
 	}
-	f.good, f.last = true, bytes.Clone(text)
 	return nil
+}
+
+// RenewBackup gives the backup the content of the last Save. It follows a change that must outlast the loss of the
+// file, because the content before would skip or delete messages, or allow more.
+func (f *File) RenewBackup() error {
+	if !f.hasOlderBackup {
+		return nil
+	}
+	err := f.write(f.last)
+	f.hasOlderBackup = err != nil
+	return err
 }
 
 func writeSynced(path string, text []byte) error {

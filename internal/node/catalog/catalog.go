@@ -11,6 +11,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/statelog"
@@ -76,6 +77,8 @@ func (c *Catalog) Load() {
 	switch {
 	case stored.mark != nil:
 		c.at = *stored.mark
+		// Topics may never change again, so the file of an earlier release or of an edit must not wait for that.
+		c.isAdopted.Store(layout.LacksChecksum(c.topics.paths.Topics()))
 	case isMarked: // by a broker
 		c.at.Next = -1
 	case stored.Table != nil:

@@ -37,7 +37,7 @@ type header struct {
 // exchange is the part of a catalogue that deals with other nodes.
 type exchange struct {
 	published atomic.Int64 // mark.Next of the last snapshot that this node has sent
-	isAdopted atomic.Bool  // the file lacks an adopted snapshot
+	isAdopted atomic.Bool  // the file lacks an adopted snapshot, or its checksum
 
 	exchanging wake.Mutex // guards the following fields
 	handled    int64      // the version of the last document that needs no further step

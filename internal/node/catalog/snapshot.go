@@ -125,6 +125,9 @@ func (c *Catalog) saveIf(ctx context.Context, isDue func(saved, now mark) bool) 
 		c.isAdopted.CompareAndSwap(false, wasAdopted)
 		return err
 	}
+	if c.saved.End > at.End { // the backup has abandoned changes, or no mark, and would pass for complete
+		_ = c.file.RenewBackup() // the file itself is saved
+	}
 	path := c.topics.paths.Topics()
 	c.saved, c.file = at, tables.NewFile(path, tables.Origin{Path: path}) // the former one keeps a copy of the text
 	c.nextSave = time.Now().Add(time.Duration(max(len(text)-smallFile, 0)) * pausePerByte)

@@ -23,9 +23,27 @@ func Load(o Options) (*Table, *tables.Offsets, error) {
 		return nil, nil, err
 	}
 	t := newTable(o, stored)
-	t.file = file
+	t.file, t.backedUp = file, t.consumers.Removals()
+	t.lacksGroups = (stored == nil || t.source.LacksGroups) && t.isFileAside()
+	t.source.LacksGroups = t.lacksGroups
 	_, t.size = t.encode(positions.Source{})
 	return t, stored, nil
+}
+
+func (t *Table) isFileAside() bool {
+	return layout.Store(t.options.Dir).IsAside(filePath(t.options.Dir))
+}
+
+// MayLackGroups reports whether a group without offsets may have lost them with a corrupt file. It must then begin at
+// the first message, because a start at the end would skip its backlog. That holds until another node has sent its
+// table, or an operator has removed the corrupt file.
+func (t *Table) MayLackGroups() bool {
+	if !t.lacksGroups || !t.isFileAside() {
+		return false
+	}
+	t.peersMu.Lock()
+	defer t.peersMu.Unlock()
+	return len(t.peers) == 0
 }
 
 // newTable returns a table with the content of a file, which is nil if there is none.
@@ -43,7 +61,10 @@ func newTable(o Options, stored *tables.Offsets) *Table {
 		},
 	}
 	t.consumers.SetWake(t.claims.mark)
-	t.consumers.SetSetback(func(topic string) { t.fence.Note(topic) })
+	t.consumers.SetSetback(func(topic string) {
+		t.fence.Note(topic)
+		t.setbacks.Add(1)
+	})
 	if stored != nil {
 		source, isOwn := stored.Source()
 		if t.isFromRocketMQ, t.hasGenerations = !isOwn, source != nil; source != nil {
@@ -111,6 +132,7 @@ func (t *Table) saveLocked(ctx context.Context) error {
 	source, _ := t.catchUp(ctx) // after an error the file claims fewer records
 	state := savedState{t.consumers.Changes(), source.Applied}
 	source.LostCommits = t.log.LostCommits(t.closing.Load())
+	setbacks := t.setbacks.Load() + t.consumers.Removals()
 	text, measured := t.encode(source)
 	t.sizeMu.Lock()
 	t.size = measured
@@ -124,6 +146,10 @@ func (t *Table) saveLocked(ctx context.Context) error {
 	err := t.log.Spend(func() error { return t.file.Save(text) })
 	if err == nil {
 		t.saved, t.written = state, &written{source, measured}
+		// The backup takes the place of a corrupt file, so it must not be ahead of that. The next save tries again.
+		if setbacks != t.backedUp && t.log.Spend(t.file.RenewBackup) == nil {
+			t.backedUp = setbacks
+		}
 	}
 	failedBefore := t.unsaved.Swap(err != nil)
 	if err != nil && !failedBefore {

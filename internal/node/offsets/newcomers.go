@@ -126,6 +126,9 @@ func (t *Table) chooseAll(
 	if err != nil {
 		return err
 	}
+	if t.MayLackGroups() {
+		queues = nil // each counts as a new one
+	}
 	entries := make([]positions.Entry, len(queues), len(queues)+1)
 	err = tasks.Each(len(queues), history.Width, func(i int) (err error) {
 		e := &entries[i]

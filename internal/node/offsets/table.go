@@ -137,6 +137,10 @@ type Table struct {
 	closing atomic.Bool
 	unsaved atomic.Bool // the last save has failed
 
+	setbacks    atomic.Int64 // counts the new groups and the offsets that went back
+	backedUp    int64        // setbacks and removals that the backup of the file has; guarded by saving
+	lacksGroups bool         // see Table.MayLackGroups; never changes after Load
+
 	flusher       flusher
 	confirmations confirmations
 	claims        claims

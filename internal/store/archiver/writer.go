@@ -16,6 +16,7 @@ import (
 	"github.com/warmlog/warmlog/internal/base/backoff"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/archived"
+	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/age"
 	"github.com/warmlog/warmlog/internal/store/health"
 	"github.com/warmlog/warmlog/internal/store/keyvalue"
@@ -343,9 +344,15 @@ func (w *writer) addConfig(ctx context.Context, d *archived.Draft) error {
 	_ = w.options.States.Save(ctx) // on a full disk, older files must do
 	var files archived.Config
 	for i, name := range archived.ConfigFiles {
-		text, err := os.ReadFile(filepath.Join(w.options.Paths.Config(), name))
+		path := filepath.Join(w.options.Paths.Config(), name)
+		text, err := os.ReadFile(path)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
+		}
+		if err := layout.VerifyChecksum(path, text); err != nil { // the messages must go on, or the disk would fill
+			w.options.Logger.Error("the archive keeps its earlier topics, groups and offsets", "error", err)
+			w.configured = time.Now()
+			return nil
 		}
 		files[i] = string(text)
 	}

@@ -29,6 +29,7 @@ const (
 	DeliveryFailed  Name = "delivery-failed"
 	WorkLost        Name = "work-lost"
 	CorruptRecords  Name = "corrupt-records"
+	CorruptFiles    Name = "corrupt-files"
 	SegmentMissing  Name = "segment-missing"
 	AppendBlocked   Name = "append-blocked"
 	AppendFailed    Name = "append-failed"
@@ -71,7 +72,7 @@ func (c Condition) Refuses() bool {
 func (c Condition) isWarning() bool {
 	switch c.Name {
 	case DiskWarning, DiskCleaning, IndexLagging, DeduplicationShortened, AgesUnknown, KeptUnarchived, ArchiveForked,
-		ArchiveExpired, ArchiveUnswept, CertificateExpiring, CertificateRejected, KeptQueue:
+		ArchiveExpired, ArchiveUnswept, CertificateExpiring, CertificateRejected, KeptQueue, CorruptFiles:
 		return true
 	}
 	return false

@@ -22,6 +22,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/kinds"
@@ -167,13 +168,25 @@ func (c *copier) build() error {
 	if err := c.checkRecords(log.min); err != nil {
 		return err
 	}
-	if err := c.Compare(layout.Store(c.previous), c.to); err != nil {
-		return refusal(err)
+	if err := c.checkFiles(); err != nil {
+		return err
 	}
 	if err := c.finish(log.min, log.end); err != nil {
 		return err
 	}
 	return c.evictCopy()
+}
+
+// checkFiles returns an error if the copy has a corrupt file with state, or lacks a table of the last snapshot.
+func (c *copier) checkFiles() error {
+	if all := layout.CorruptFiles(c.to); len(all) > 0 {
+		all[0].File = string(c.Paths) + strings.TrimPrefix(all[0].File, string(c.to))
+		return fmt.Errorf("%w; otherwise restart the node, which sets the file aside", all[0])
+	}
+	if err := c.Compare(layout.Store(c.previous), c.to); err != nil {
+		return refusal(err)
+	}
+	return nil
 }
 
 // isOvertaken reports whether retention has deleted records above the copied checkpoint. The copied queues may lack
@@ -200,6 +213,7 @@ func (c *copier) copyAllButLog() error {
 	skip = append(append(skip, p.ReplicationSpare(), p.Lost(), p.Archive()), p.Witnesses()...)
 	skip = append(skip, p.VoterDir()) // a restored voter would have forgotten its later votes
 	skip = append(skip, p.BacklogCache())
+	skip = append(skip, layout.FilesAside(p)...)
 	skip = append(skip, p.Scrub()) // no pass has checked the files of the copy
 	for _, dir := range []string{string(p), filepath.Dir(p.State())} {
 		if err := c.directory(dir); err != nil && !os.IsNotExist(err) {
