@@ -204,13 +204,18 @@ func (d *Dispatcher) executeDeletion() {
 	d.listMu.Lock()
 	queues, news := d.pending[0].queues, d.pending[0].news
 	d.listMu.Unlock()
+	// The tombstone of a topic's waiting work has a queue that no reader can name. Those that watch the topic would try
+	// to read it, if it woke them.
+	read := slices.DeleteFunc(slices.Clone(queues), func(q *consumequeue.Queue) bool {
+		return q.ID() == tombstone.AllQueues && !q.Exists()
+	})
 	for _, q := range queues {
 		delete(d.unconfirmed, q)
 		q.Clear()
 		d.noteDeleted(q)
 	}
 	d.addRewind(rewinds.NoTruncation, queues)
-	for _, q := range queues {
+	for _, q := range read {
 		d.options.Waiters.Wake(q.Topic(), q.ID(), getmessage.Deleted)
 	}
 	if len(news) > 0 && d.appender != nil && d.options.Deleted != nil {
