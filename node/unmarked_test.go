@@ -65,6 +65,38 @@ func TestGroupIsGuardedUntilItHasReadWhatItHadInWork(t *testing.T) {
 	})
 }
 
+func TestEndOfAShorterQueueEndsNoGuard(t *testing.T) {
+	bubble.Each(t, namedReads, func(t *testing.T, read func(*member, int64)) {
+		master, slave := openPair(t, synchronous)
+		master.put(0, "old", 12)
+		master.commit(master.pull(0).NextOffset)
+		slave.hasOffset(12)
+		storetest.Must(t, master.DeleteTopic(t.Context(), topic))
+		master.put(0, "new", 2)
+		slave.follows(master)
+		read(slave, 0)
+		time.Sleep(exchange)
+		read(master, 0)
+		master.commit(2)
+		master.put(0, "later", 14)
+		master.ignores(12, 2)
+	})
+}
+
+func TestGroupThatAFailOverHasLostCommitsOnlyWhatItHasRead(t *testing.T) {
+	bubble.Each(t, namedReads, func(t *testing.T, read func(*member, int64)) {
+		a, b := openAhead(t)
+		a.close()
+		storetest.Must(t, b.open().Promote(t.Context(), true))
+		b.put(0, "new", 10)
+		storetest.Must(t, b.Commit(topic, "at the end", 0, 12))
+		read(b, 0)
+		b.ignores(8, 0)
+		b.commit(2)
+		b.hasOffset(2)
+	})
+}
+
 func TestReadsAtASlaveCountAtTheMasterAndAfterAFailOver(t *testing.T) {
 	bubble.Each(t, namedReads, func(t *testing.T, read func(*member, int64)) {
 		master, slave := openPair(t, synchronous)

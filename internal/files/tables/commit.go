@@ -29,6 +29,7 @@ func (c *Consumers) TryCommit(key positions.Key, offset int64, mayAdd bool) (_ p
 	if !exists && !mayAdd {
 		return positions.Absent, 0
 	}
+	exists = c.guardIfLostLocked(k, queue, s, exists, offset)
 	if c.blocksLocked(s, offset) {
 		return c.commitBlockedLocked(k, queue, s, exists, offset)
 	}
@@ -140,18 +141,18 @@ func (c *Consumers) IsAdministered(key positions.Key, offset int64, reconnectTim
 	k, queue := consumerIn(key), key.Queue
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s, _ := c.findLocked(k, queue)
+	s, exists := c.findLocked(k, queue)
 	if _, isBeyond := c.endBelowLocked(k, queue, offset); isBeyond {
 		return false
 	}
-	if !c.blocksLocked(s, offset) {
+	if !c.blocksLocked(s, offset) && !c.mayBeLostLocked(k, queue, s, exists, offset) {
 		return s.pulls || offset < max(s.offset, s.reach)
 	}
 	isLaterMove := s.limit == replaced || s.stamp >= c.epochBegan.UnixMilli()
 	return offset != s.offset && (isLaterMove || c.now().Sub(c.epochBegan) >= reconnectTime)
 }
 
-// Propose returns the entry after a commit from one offset to another, and changes nothing. Unless the outcome is
+// Propose returns the entry after a commit from one offset to another, and moves no group. Unless the outcome is
 // Taken, the offset of the entry is that which Commit returns. isProven is set if the consumer has the message that
 // the queue has before to, so that it needs no pull. isMarked is set if it has a valid mark, so that no guard applies.
 func (c *Consumers) Propose(
@@ -161,6 +162,9 @@ func (c *Consumers) Propose(
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s, exists := c.findLocked(k, queue)
+	if !isProven && !isMarked {
+		exists = c.guardIfLostLocked(k, queue, s, exists, to)
+	}
 	isBlocked := !isProven && c.blocksLocked(s, to) && (!isMarked || s.ignores(to))
 	if exists && s.offset != from || isBlocked && !c.hasReadLocked(k, queue, s, exists, to) {
 		c.tellLocked(key, s, exists)
@@ -315,7 +319,7 @@ func (c *Consumers) Begin(key positions.Key, offset int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if s, exists := c.findLocked(k, queue); !exists {
-		s.pulls = true
+		s.pulls, s.hasOnlyBegun = true, true
 		c.commitLocked(k, queue, s, false, s.at(offset, c.epoch))
 	}
 }
@@ -331,7 +335,7 @@ func (c *Consumers) BeginAll(entries []positions.Entry) {
 	for _, e := range entries {
 		k := consumerIn(e.Key)
 		e.Stamp = c.deletedLocked(k)
-		c.addLocked(k, e.Queue, &slot{position: positionOf(e), pulls: true})
+		c.addLocked(k, e.Queue, &slot{position: positionOf(e), pulls: true, notes: notes{hasOnlyBegun: true}})
 	}
 }
 

@@ -114,7 +114,7 @@ func (c *Consumers) findLocked(k consumer, queue int32) (s *slot, exists bool) {
 		s.notes = *n
 	}
 	if f, isFormer := c.formerLocked(k); isFormer {
-		s.pulls, s.guard.former = f.pulls, cmp.Or(s.reach, unlimited) // see deleteLocked
+		s.pulls, s.guard.former = f.pulls, cmp.Or(s.reach, unknown) // see deleteLocked
 	}
 	return s, false
 }
@@ -172,6 +172,7 @@ func (c *Consumers) setPositionLocked(k consumer, queue int32, s *slot, next pos
 	if next.offset < s.offset || next.isMoved() {
 		c.wake(k.in(queue))
 	}
+	s.hasOnlyBegun = s.hasOnlyBegun && next.offset == s.offset
 	s.position = next
 	c.results = max(c.results, s.results)
 	c.listUnrecordedLocked(k, queue, s)
@@ -237,6 +238,7 @@ func (c *Consumers) OffsetOrBegin(topic, group string, queue int32) int64 {
 	defer c.mu.Unlock()
 	s, exists := c.findLocked(k, queue)
 	if !exists {
+		s.hasOnlyBegun = true
 		c.addLocked(k, queue, s)
 	}
 	c.askWithoutNodeLocked(k, queue, s, true)

@@ -5,24 +5,32 @@ import "github.com/warmlog/warmlog/internal/files/positions"
 // After a reset, a deletion or an epoch that may have lost messages, a consumer that goes on from its old offset would
 // skip messages with its next commit. A mark shows whether it knows of the move (mark.go). A commit without one is only
 // a number, so the table guards the group: it accepts such a commit only as far as the group has read since the move.
-// The guard ends when the group has read up to its former offset, which no stale commit exceeds, or to the end of its
-// queue. reads.go notes the reads.
+// The guard ends when the group has read up to its former offset, which no stale commit exceeds. If that is unknown,
+// the group must read to the end of its queue, and as far as it is known to have been. reads.go notes the reads.
 
 // guard limits the commits without a mark. Files and exchanged tables have it, so it outlasts restarts and fail-overs.
 // Records of commits do not. The zero value means that no guard is known.
 type guard struct {
 	read   int64 // since the move, the group has read all messages from its new offset up to here
-	former int64 // the highest offset that a consumer may have from before the move; unlimited: not known
+	former int64 // the highest offset that a consumer may have from before the move; see unknown
 }
 
+// unknown is a bit in a former offset. It is set if a consumer may have a higher offset than the other bits say, and
+// lies above all offsets, so that no read reaches such a value.
+const unknown = 1 << 62
+
+// higher combines two former offsets. What one node knows must outlast the doubt of another, or the guard of a short
+// queue would end at each node of a cluster.
+func higher(a, b int64) int64 { return max(a&^unknown, b&^unknown) | (a|b)&unknown }
+
 // ended is a guard that has ended. Unlike the zero value, it wins against the older copies at other nodes.
-var ended = guard{unlimited, unlimited}
+var ended = guard{unlimited, unknown}
 
 func (g guard) isActive() bool { return g.read < g.former }
 
 // merge combines what two nodes know about the guard of one move.
 func (g guard) merge(other guard) guard {
-	return guard{max(g.read, other.read), max(g.former, other.former)}
+	return guard{max(g.read, other.read), higher(g.former, other.former)}
 }
 
 // fitted returns a guard for a result of [Consumers.limited].
@@ -31,14 +39,14 @@ func (c *Consumers) fitted(g guard, p position) guard {
 	switch {
 	case p.isMoved():
 		if mayHaveLoss || !g.isActive() {
-			g.former = unlimited
+			g.former |= unknown
 		}
-		return guard{p.offset, max(g.former, min(p.offset, unlimited-1)+1)}
+		return guard{p.offset, higher(g.former, min(p.offset, unlimited-1)+1)}
 	case p.limit != unlimited && mayHaveLoss:
 		if !g.isActive() {
 			g.read = p.limit
 		}
-		g.former = unlimited
+		g.former |= unknown
 	case !g.isActive():
 		return g
 	}
@@ -53,16 +61,16 @@ func (c *Consumers) fitted(g guard, p position) guard {
 func (c *Consumers) formerOffsetLocked(s *slot) int64 {
 	isUnknown := s.isElsewhere || s.reach == 0 && c.mayLackReads.Load()
 	if isUnknown && !s.isMoved() { // the guard of a moved group has the offset from before that move
-		return unlimited
+		return s.knownFormerOffset() | unknown
 	}
 	return s.knownFormerOffset()
 }
 
 // knownFormerOffset is formerOffsetLocked without the reads that this node has not seen.
 func (s *slot) knownFormerOffset() int64 {
-	former := max(s.offset, s.reach, 1)
+	former := higher(max(s.offset, 1), s.reach)
 	if s.guard.isActive() {
-		return max(former, s.guard.former)
+		return higher(former, s.guard.former)
 	}
 	return former
 }
@@ -80,7 +88,10 @@ func (c *Consumers) setGuardLocked(k consumer, queue int32, s *slot, g guard) {
 	g = c.fitted(g, s.position)
 	if g.isActive() && s.guard.isActive() && s.limit == unlimited && g.read > s.guard.read {
 		g.read = c.signsLocked(k, queue, s, true).join(g.read)
-		if !g.isActive() || c.isAtEndLocked(k, queue, g.read) {
+		if g.former&unknown != 0 && c.isAtEndLocked(k, queue, g.read) {
+			g.former &^= unknown
+		}
+		if !g.isActive() {
 			g = ended
 		}
 	}
@@ -112,6 +123,33 @@ func (c *Consumers) blocksLocked(s *slot, offset int64) bool {
 	return s.guard.isActive() && offset > s.guard.read
 }
 
+// A fail-over with a loss can take a new group with it, so no guard is left for its consumer. That looks like the first
+// consumer of a group, and shows itself only by a commit of messages that it has not read in this log.
+
+// mayBeLostLocked reports whether a commit without a mark is the first one for a slot of findLocked, and may be that of
+// such a consumer. No loss precedes the first epoch.
+func (c *Consumers) mayBeLostLocked(k consumer, queue int32, s *slot, exists bool, offset int64) bool {
+	isUnknown := (!exists || s.hasOnlyBegun) && s.guard == guard{}
+	if !isUnknown || c.lossIn <= 1 || offset <= max(s.offset, s.reach) {
+		return false
+	}
+	end, isKnown := c.endBelowLocked(k, queue, offset+1)
+	return !isKnown || offset != end
+}
+
+// guardIfLostLocked gives such a group the guard that it lacks, and an offset. It reports whether the slot is in the
+// table afterwards.
+func (c *Consumers) guardIfLostLocked(k consumer, queue int32, s *slot, exists bool, offset int64) bool {
+	if !c.mayBeLostLocked(k, queue, s, exists, offset) {
+		return exists
+	}
+	if !exists {
+		c.addLocked(k, queue, s)
+	}
+	c.setGuardLocked(k, queue, s, guard{s.reach, unknown})
+	return true
+}
+
 // mergedGuardLocked returns the guard for the next position of a slot of findLocked. theirs is the position that
 // another node has with a guard, after [Consumers.limited].
 func (c *Consumers) mergedGuardLocked(s *slot, exists bool, next, theirs position, g guard) guard {
@@ -137,7 +175,7 @@ func (c *Consumers) mergedGuardLocked(s *slot, exists bool, next, theirs positio
 	c.moves.Add(1)
 	switch {
 	case next.isMoved() && g.isActive():
-		g.former = max(g.former, s.knownFormerOffset())
+		g.former = higher(g.former, s.knownFormerOffset())
 	case inherits:
 		g = guard{former: s.guard.former}
 	}

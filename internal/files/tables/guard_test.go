@@ -194,8 +194,13 @@ func TestCommitCountsOnlyAsFarAsTheGroupHasReadSinceItsMove(t *testing.T) {
 			s.end = 9
 			s.pull(to, 9)
 			s.end = 20
-			s.commit(12, positions.Taken)
-			s.pullLeadsTo(18, 19, 19)
+			if to == 2 { // only the fail-over leaves the former offset unknown
+				s.commit(12, positions.Taken)
+				s.pullLeadsTo(18, 19, 19)
+				return
+			}
+			s.commit(12, positions.Overtaken)
+			s.pullLeadsTo(18, 19, to)
 		},
 		"the end of a slave is no end": func(s *scene, to int64) {
 			s.end, s.isSlave = 9, true
@@ -295,10 +300,74 @@ func TestGuardEndsAtTheFormerOffset(t *testing.T) {
 	}
 }
 
+// The slave has not seen the reads, so it does not know the former offset.
+func TestDoubtOfAnotherNodeEndsNoGuardAtTheEndOfTheQueue(t *testing.T) {
+	master := newScene(t, true)
+	master.pull(5, 15)
+	slave := master.copied(true)
+	for _, s := range []*scene{master, slave} {
+		losses["deleted topic"](s)
+		s.pull(0, 0)
+	}
+	master.Merge(slave.Offsets())
+	master = master.copied(false)
+	master.end = 9
+	master.pull(0, 9)
+	master.commit(9, positions.Taken)
+	master.end = 20
+	master.commit(15, positions.Overtaken)
+	master.pull(9, 15)
+	master.commit(18, positions.Taken)
+}
+
+func TestFirstCommitOfAnUnknownGroupAfterALoss(t *testing.T) {
+	for name, steps := range map[string]func(s *scene){
+		"has read nothing": func(s *scene) {
+			s.commit(15, positions.Moved)
+			s.pullLeadsTo(15, 16, 0)
+		},
+		"is at the end":     func(s *scene) { s.commit(20, positions.Taken) },
+		"is beyond the end": func(s *scene) { s.commit(21, positions.Beyond); s.commit(15, positions.Moved) },
+		"is at a slave":     func(s *scene) { s.isSlave = true; s.commit(20, positions.Moved) },
+		"has pulled":        func(s *scene) { s.pull(10, 15); s.commit(15, positions.Taken) },
+		"has popped":        func(s *scene) { s.Passed(sceneKey, 15); s.commit(15, positions.Taken) },
+		"has pulled less": func(s *scene) {
+			s.pull(0, 7)
+			s.Begin(sceneKey, 0)
+			s.commit(15, positions.Overtaken)
+			s.commit(7, positions.Taken)
+		},
+		"reads again without its name": func(s *scene) {
+			s.commit(15, positions.Moved)
+			s.read(0, 15)
+			s.commit(15, positions.Taken)
+		},
+		"has results": func(s *scene) {
+			if _, outcome := s.Propose(sceneKey, 10, 15, false, false); outcome != positions.Moved {
+				s.t.Errorf("the outcome is %d", outcome)
+			}
+		},
+		"is set by a tool": func(s *scene) {
+			if !s.IsAdministered(sceneKey, 15, 0) {
+				s.t.Error("the commit is no reset")
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newScene(t, true)
+			s.DeleteGroup("g")
+			s.failOver(5)
+			steps(s)
+		})
+	}
+}
+
 func TestHandOverGuardsNoGroup(t *testing.T) {
 	s := newScene(t, true)
 	s.handOver(7)
 	s.commit(9, positions.Taken)
+	s.DeleteGroup("g")
+	s.commit(15, positions.Taken)
 }
 
 func TestLowerCommitAtASlaveUndoesNoResetThatItLacks(t *testing.T) {

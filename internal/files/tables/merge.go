@@ -21,16 +21,17 @@ type extension struct {
 }
 
 // details are the epoch, the stamp and the move of a positions.Entry, then its generation and results, and then the two
-// offsets of its guard and notes.isNamed. The later groups are left out if they have only zeros. In the guard, -1 is
-// unlimited.
+// offsets of its guard and notes.isNamed. The later groups are left out if they have only zeros. A guard that has ended
+// has read up to -1. A former offset that is unknown is negative: -1 less the offset that the group has had at least.
 type details []int64
 
 func detailsOf(p placed) details {
 	d := details{p.epoch, p.stamp, int64(p.move()), p.generation, p.results, p.guard.read, p.guard.former, 0}
-	for i := 5; i < 7; i++ {
-		if d[i] == unlimited {
-			d[i] = -1
-		}
+	if d[5] == unlimited {
+		d[5] = -1
+	}
+	if d[6]&unknown != 0 {
+		d[6] = -1 - d[6]&^unknown
 	}
 	switch {
 	case p.isNamed:
@@ -53,10 +54,11 @@ type report struct {
 func (d details) report() report {
 	var all [8]int64
 	copy(all[:], d)
-	for i := 5; i < 7; i++ {
-		if all[i] < 0 {
-			all[i] = unlimited
-		}
+	if all[5] < 0 {
+		all[5] = unlimited
+	}
+	if all[6] < 0 {
+		all[6] = (-1 - all[6]) | unknown
 	}
 	return report{guard{all[5], all[6]}, all[7] != 0}
 }

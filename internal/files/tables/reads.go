@@ -24,6 +24,8 @@ type notes struct {
 	wasTold     bool  // since then, a caller has got the offset of the group, by a question or a refusal
 	isElsewhere bool  // since then, it was sent to another node, or has made progress there
 	signs       *signs
+
+	hasOnlyBegun bool // this node has given the group its first offset, which has not changed since
 }
 
 // signs are the notes that hold only for the present guard.
@@ -175,11 +177,11 @@ func (c *Consumers) ReadBy(key positions.Key, g *generation.Generation, r positi
 	if s == nil {
 		if r.To > 0 {
 			n := c.absentNotesLocked(key)
-			n.reach, n.isNamed, n.isElsewhere = max(n.reach, r.To), true, r.Leaves
+			n.reach, n.isNamed, n.isElsewhere = higher(n.reach, r.To), true, r.Leaves
 		}
 		return
 	}
-	s.reach = max(s.reach, r.To)
+	s.reach = higher(s.reach, r.To)
 	c.nameLocked(key, s, exists)
 	isPresent := !g.Ended()
 	if !r.IsPull { // a pull has returned in Consumers.Pull
@@ -212,7 +214,7 @@ func (c *Consumers) extendLocked(k consumer, queue int32, s *slot, r positions.R
 		} else if counts {
 			m.aheadFrom, m.aheadTo = r.From, r.To
 		}
-		g.former = max(g.former, r.To)
+		g.former = higher(g.former, r.To)
 	}
 	c.setGuardLocked(k, queue, s, g)
 }
@@ -223,7 +225,9 @@ func (c *Consumers) Passed(key positions.Key, offset int64) {
 	k, queue := consumerIn(key), key.Queue
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if s := c.getLocked(k, queue); s != nil {
+	s, exists := c.findLocked(k, queue)
+	s.reach = higher(s.reach, offset)
+	if c.keepNotesLocked(key, s, exists); exists {
 		c.passLocked(k, queue, s, offset)
 	}
 }

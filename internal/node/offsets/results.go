@@ -66,6 +66,10 @@ func (t *Table) commitResults(ctx context.Context, c parts.Commit, batch parts.B
 // no record.
 func (t *Table) writeResults(ctx context.Context, c parts.Commit, batch parts.Batch) (isRecorded bool, err error) {
 	p, term := Position{Topic: c.Topic, Group: c.Group, Queue: c.Queue}, t.log.Term()
+	if c.Fault != nil { // first, because it needs no master
+		at, _ := t.Offset(p)
+		return false, fmt.Errorf("%w; %w", c.Fault, refusalOf(positions.Moved, p, c.To, at))
+	}
 	if !t.log.MayWrite() {
 		return false, t.log.RefuseAsSlave()
 	}
@@ -100,13 +104,12 @@ func (t *Table) writeResults(ctx context.Context, c parts.Commit, batch parts.Ba
 
 // propose returns the entry after a commit with results, or why the commit is refused.
 func (t *Table) propose(p Position, c parts.Commit) (positions.Entry, error) {
-	if c.Fault != nil {
-		at, _ := t.Offset(p)
-		return positions.Entry{}, fmt.Errorf("%w; %w", c.Fault, refusalOf(positions.Moved, p, c.To, at))
-	}
 	verifiedIn := t.log.Generation(p.Topic, p.Queue, 0)
 	isProven, err := c.Verify()
 	if err := t.checkMark(p, &c.Mark, c.To); err != nil {
+		return positions.Entry{}, err
+	}
+	if err := t.Reserve(p); err != nil { // the refusal of an unknown group can give it an offset, too
 		return positions.Entry{}, err
 	}
 	next, outcome := t.consumers.Propose(p, t.origin(p, c), c.To, isProven, isFor(&c.Mark, p, c.To))
@@ -114,8 +117,5 @@ func (t *Table) propose(p Position, c parts.Commit) (positions.Entry, error) {
 		next.Offset, _ = t.Offset(p)
 		outcome, err = positions.Moved, nil
 	}
-	if err := cmp.Or(err, refusalOf(outcome, p, c.To, next.Offset)); err != nil {
-		return next, err
-	}
-	return next, t.Reserve(p)
+	return next, cmp.Or(err, refusalOf(outcome, p, c.To, next.Offset))
 }
