@@ -165,7 +165,7 @@ func (s *Store) Append(ctx context.Context, m *message.Message) (at Appended, er
 	b := batches.Get().(*appendBatch)
 	defer b.giveBack()
 	ctx, b.ended = s.admitContext(ctx)
-	if err = s.submit(ctx, b, StoreDefault, nil, m); err == nil {
+	if err = s.submit(ctx, b, nil, m); err == nil {
 		b.place(0, &at)
 		at.Replicas, err = s.commitAll(ctx, b.end, b.replicas, StoreDefault)
 	} else if errors.Is(err, ErrConflict) {
@@ -259,7 +259,7 @@ func (s inner) AppendAsync(m *message.Message, isFlushed bool, done func(parts.A
 	defer b.giveBack()
 	b.buffered = true
 	many := false
-	err := s.submit(context.Background(), b, d, func() { // within submit, so that Close waits for it
+	err := s.submit(context.Background(), b, func() { // within submit, so that Close waits for it
 		at := parts.Appended(b.result(0))
 		many = s.acks.Add(acks.Ack{
 			End: b.end, Bytes: int64(at.Size), Flush: s.flushes(d), Replicas: b.replicas.awaited(), At: at, Done: done,
@@ -280,20 +280,44 @@ type putCall struct {
 }
 
 func (s *Store) put(ctx context.Context, o putCall, ms []*message.Message) ([]Appended, error) {
+	if err := s.checkOptions(&o.PutOptions, ms); err != nil {
+		return nil, err
+	}
 	if o.UniqueKey != "" {
-		return s.putWithKey(ctx, o, ms)
+		return s.putWithKey(ctx, o, withKey(o.UniqueKey, ms))
 	}
 	return s.tryPut(ctx, o, nil, ms)
 }
 
+// checkOptions returns an error unless options can apply to a batch.
+func (s *Store) checkOptions(o *PutOptions, ms []*message.Message) (err error) {
+	if o.Durability > Flushed {
+		return fmt.Errorf("%w: durability is %d", ErrInvalid, o.Durability)
+	}
+	if o.UniqueKey != "" {
+		err = s.checkBatchKey(ms)
+	}
+	if o.ExpectedEnd != nil {
+		err = cmp.Or(err, checkExpected(*o.ExpectedEnd, ms))
+	}
+	if o.Commit != nil {
+		return cmp.Or(err, s.checkCommit(o.Commit, ms))
+	}
+	if o.Input != nil {
+		return cmp.Or(err, o.Input.check())
+	}
+	return err
+}
+
+// withKey returns a batch whose first message has a unique key.
+func withKey(key string, ms []*message.Message) []*message.Message {
+	first := *ms[0]
+	first.UniqueKey = key
+	return append([]*message.Message{&first}, ms[1:]...)
+}
+
 // putWithKey is Put for a batch with a key.
 func (s *Store) putWithKey(ctx context.Context, o putCall, ms []*message.Message) ([]Appended, error) {
-	if err := s.checkBatchKey(ms); err != nil {
-		return nil, err
-	}
-	first := *ms[0]
-	first.UniqueKey = o.UniqueKey
-	ms = append([]*message.Message{&first}, ms[1:]...)
 	for key := new(batchKey); ; {
 		before := key.holder
 		placed, err := s.tryPut(ctx, o, key, ms)
@@ -333,14 +357,12 @@ func (s *Store) checkBatchKey(ms []*message.Message) error {
 func (s *Store) tryPut(ctx context.Context, o putCall, key *batchKey, ms []*message.Message) ([]Appended, error) {
 	b := batches.Get().(*appendBatch)
 	defer b.giveBack()
-	b.key, b.async, b.call = key, o.async, parts.CallOf(o.forwarded)
+	b.key, b.async = key, o.async
+	b.call, b.isPassed = parts.CallOf(o.forwarded)
 	if o.async == nil {
 		ctx, b.ended = s.admitContext(ctx)
 	}
 	if o.ExpectedEnd != nil {
-		if err := checkExpected(*o.ExpectedEnd, ms); err != nil {
-			return nil, err
-		}
 		b.expected = &generation.Expectation{End: *o.ExpectedEnd}
 	}
 	if o.Commit != nil {
@@ -348,13 +370,10 @@ func (s *Store) tryPut(ctx context.Context, o putCall, key *batchKey, ms []*mess
 	}
 	all := ms
 	if o.Input != nil {
-		if err := o.Input.check(); err != nil {
-			return nil, err
-		}
 		all = s.asResults(b, o.Input, ms)
 	}
 	b.buffered = o.async != nil
-	if err := s.submit(ctx, b, o.Durability, nil, all...); err != nil || len(ms) == 0 {
+	if err := s.submit(ctx, b, nil, all...); err != nil || len(ms) == 0 {
 		return nil, err
 	}
 	return s.awaitPlaces(ctx, b, o.Durability, len(ms))
@@ -380,22 +399,28 @@ func checkExpected(end int64, ms []*message.Message) error {
 	return nil
 }
 
+// checkCommit returns an error unless a commit can go with results. The groups judge its offsets.
+func (s *Store) checkCommit(c *Commit, results []*message.Message) error {
+	if c.isEmpty() && len(results) > 0 {
+		return fmt.Errorf("%w: Commit.To is its From, %d: results need input to commit", ErrInvalid, c.From)
+	}
+	if err := c.check(); err != nil && *c != (Commit{}) {
+		return err
+	}
+	if s.groups == nil {
+		return fmt.Errorf("%w: Commit needs consumer groups, which only the store of a node has", ErrInvalid)
+	}
+	return nil
+}
+
+func (c *Commit) isEmpty() bool { return c.From == c.To && c.From >= 0 }
+
 // putWithCommit is the rest of Put for a batch with a commit. The record of the commit is the last one of the batch.
 func (s *Store) putWithCommit(
 	ctx context.Context, b *appendBatch, o PutOptions, ms []*message.Message,
 ) (placed []Appended, err error) {
 	c := o.Commit
-	isEmpty := c.From == c.To && c.From >= 0
-	if isEmpty && len(ms) > 0 {
-		return nil, fmt.Errorf("%w: Commit.To is its From, %d: results need input to commit", ErrInvalid, c.From)
-	}
-	if err := c.check(); err != nil && *c != (Commit{}) {
-		return nil, err
-	}
-	if s.groups == nil {
-		return nil, fmt.Errorf("%w: Commit needs consumer groups, which only the store of a node has", ErrInvalid)
-	}
-	if isEmpty {
+	if c.isEmpty() {
 		return nil, nil
 	}
 	b.term = s.term() // first: the commit is checked against the log of this term
@@ -420,11 +445,11 @@ func (s *Store) putWithCommit(
 		Write: func(record *message.Message) (int64, error) {
 			b.commit = record
 			all := append(slices.Clip(ms), record)
-			err := s.submit(ctx, b, o.Durability, nil, all...)
+			err := s.submit(ctx, b, nil, all...)
 			if errors.Is(err, errInputUnread) {
 				b.dropRecords()
 				b.inherited = s.readInheritedKeys(ctx, c, ms)
-				err = s.submit(ctx, b, o.Durability, nil, all...)
+				err = s.submit(ctx, b, nil, all...)
 			}
 			return b.end, err
 		},
@@ -433,6 +458,9 @@ func (s *Store) putWithCommit(
 			return err
 		},
 	})
+	if errors.Is(err, parts.ErrPassed) && !errors.Is(err, ErrConflict) { // see explainPassed
+		err = fmt.Errorf("%w: %w", err, &MovedError{Topic: c.Topic, QueueID: c.QueueID, Group: c.Group, Offset: c.From})
+	}
 	return placed, err
 }
 

@@ -45,6 +45,10 @@ type admission struct {
 	drains    bool             // see retryWithInput
 	ended     error            // of admitContext
 	refusal   error            // why the batch must write nothing, so that only duplicates succeed: see tryWrite
+
+	hasCarrier bool // a record of its own names the call: see withCarrier
+	isPassed   bool // see parts.SetCall
+	isCheck    bool // another store may write the batch, and the topics of this one may be out of date
 }
 
 func (a *admission) rule() *work.Rule { return a.class.Origin.Rule() }

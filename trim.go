@@ -51,23 +51,43 @@ func (s *Store) Trim(ctx context.Context, topic string, id int32, below int64) e
 
 // TrimFor implements [parts.Calls].
 func (s inner) TrimFor(ctx context.Context, call work.Call, topic string, id int32, below int64) error {
-	if err := s.trim(ctx, call, topic, id, below); err != nil {
+	return s.trimError(s.trim(ctx, call, topic, id, below), topic, id, below)
+}
+
+// CheckTrim implements [parts.Calls].
+func (s inner) CheckTrim(topic string, id int32, below int64) error {
+	return s.trimError(checkTrim(topic, id, below), topic, id, below)
+}
+
+func (s *Store) trimError(err error, topic string, id int32, below int64) error {
+	if err != nil {
 		return fmt.Errorf("trim %.300s/%d below %d: %w", topic, id, below, s.explained(err))
+	}
+	return nil
+}
+
+// checkTrim returns an error if no store takes a trim.
+func checkTrim(topic string, id int32, below int64) error {
+	switch {
+	case trim.IsSystemTopic(topic):
+		return fmt.Errorf("%w: the topic is reserved for waiting work or a table", ErrInvalid)
+	case below < 0:
+		return fmt.Errorf("%w: the offset is negative", ErrInvalid)
+	case !trim.IsQueueName(topic, id):
+		return ErrUnknownQueue
 	}
 	return nil
 }
 
 func (s *Store) trim(ctx context.Context, call work.Call, topic string, id int32, below int64) error {
 	term := s.term()
-	switch {
+	switch fault := checkTrim(topic, id, below); {
 	case s.readOnly:
 		return ErrReadOnly
+	case fault != nil:
+		return fault
 	case s.Role() != getmessage.Master:
 		return parts.Of(s).RefuseAsSlave(fmt.Errorf("%w: only the master trims", ErrRole))
-	case trim.IsSystemTopic(topic):
-		return fmt.Errorf("%w: the topic is reserved for waiting work or a table", ErrInvalid)
-	case below < 0:
-		return fmt.Errorf("%w: the offset is negative", ErrInvalid)
 	}
 	q, err := s.queue(ctx, topic, id)
 	if err != nil {

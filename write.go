@@ -21,10 +21,7 @@ import (
 )
 
 // submit writes messages to the log, and calls then if that is not nil. Close waits for both.
-func (s *Store) submit(ctx context.Context, b *appendBatch, d Durability, then func(), ms ...*message.Message) error {
-	if d > Flushed {
-		return fmt.Errorf("%w: durability is %d", ErrInvalid, d)
-	}
+func (s *Store) submit(ctx context.Context, b *appendBatch, then func(), ms ...*message.Message) error {
 	if err := s.enter(); err != nil {
 		return err
 	}
@@ -114,12 +111,15 @@ func isOfProducer(m *message.Message) bool {
 //
 // The wait for the sync and the replicas comes afterwards, so that many appends can share it: see commitAll.
 func (s *Store) tryWrite(ctx context.Context, b *appendBatch, ms []*message.Message) error {
-	mayBeDuplicate := s.window != nil && len(ms) > 0
+	mayBeDuplicate := (s.window != nil || b.isPassed) && len(ms) > 0
 	if err := s.admit(ctx, b, mayBeDuplicate); err != nil || len(ms) == 0 {
 		return err
 	}
 	now := s.options.millis()
-	if err := s.encodeRecords(ctx, b, ms, now); err != nil {
+	if err := s.encodeRecords(ctx, b, ms, now); err != nil && errors.Is(err, errNoRoomForName) {
+		b.hasCarrier = true
+		return s.tryAgain(ctx, b, ms)
+	} else if err != nil {
 		return err
 	}
 	if b.hasTable {
@@ -130,7 +130,9 @@ func (s *Store) tryWrite(ctx context.Context, b *appendBatch, ms []*message.Mess
 	if err := s.placeRecords(ctx, b, ms); err != nil {
 		return err
 	}
-	if err := s.writeRecords(ctx, b, ms, now); err != nil {
+	if err := s.writeRecords(ctx, b, ms, now); b.isPassed && errors.Is(err, parts.ErrPassed) {
+		return s.explainPassed(b, ms)
+	} else if err != nil {
 		return s.concludeFailure(b, ms[0], err)
 	}
 	return s.conclude(b, ms[0])
@@ -204,7 +206,7 @@ func (s *Store) encodeRecords(ctx context.Context, b *appendBatch, ms []*message
 		return err
 	}
 	if len(ms) > 1 { // growing in steps would allocate five times the size of a large batch
-		b.buf = slices.Grow(b.buf, bytes+len(ms)*recordSlack)
+		b.buf = slices.Grow(b.buf, bytes+len(ms)*maxMarkBytes)
 	}
 	for _, m := range ms {
 		if err := s.encode(ctx, b, m, now); err != nil {
@@ -214,12 +216,15 @@ func (s *Store) encodeRecords(ctx context.Context, b *appendBatch, ms []*message
 	if b.key != nil && !b.keys.HasKey(0) {
 		return errKeylessFirst
 	}
-	return s.admitHeld(b, ms)
+	if b.isMarked && int64(len(b.buf))+framing.BlankSize > s.log.SegmentSize() {
+		return errNoRoomForName
+	}
+	return nil
 }
 
 // admitMessages returns an error if a message is invalid or forbidden, or if a segment cannot hold all of them. It
 // comes before the first byte is copied, because a small input can name one large body many times. bytes is the size
-// that the records have at least.
+// of the records, without the name of a forwarded call.
 func (s *Store) admitMessages(b *appendBatch, ms []*message.Message) (bytes int, _ error) {
 	segment := s.log.SegmentSize()
 	for i, m := range ms {
@@ -233,7 +238,7 @@ func (s *Store) admitMessages(b *appendBatch, ms []*message.Message) (bytes int,
 		if err := s.admitMessage(b, m); err != nil {
 			return 0, err
 		}
-		size := minRecordSize(m)
+		size := s.recordSize(m, withCRC)
 		switch bytes += size; {
 		case int64(size)+framing.BlankSize > segment:
 			return 0, fmt.Errorf("%w: record has %d bytes, segments have %d", ErrInvalid, size, segment)
@@ -241,24 +246,41 @@ func (s *Store) admitMessages(b *appendBatch, ms []*message.Message) (bytes int,
 			const format = "%w: %d bytes in %d records, segments of %d"
 			return 0, appendError(ms[0], fmt.Errorf(format, commitlog.ErrTooLarge, bytes, i+1, segment))
 		}
+		if err := s.admitHeld(b, m, size); err != nil {
+			return 0, err
+		}
 	}
 	return bytes, nil
 }
 
-// recordSlack is more than a record usually has beyond its minRecordSize, such as the names of its properties.
-const recordSlack = 128
-
-// minRecordSize returns a size in bytes that the record of a message has at least.
-func minRecordSize(m *message.Message) int {
-	size := framing.MinSize + len(m.Body) + len(m.Topic) + len(m.Keys) + len(m.Tags) + len(m.UniqueKey)
+// recordSize returns the size in bytes of the record that [Store.encode] makes of a valid message, without the name of
+// a forwarded call.
+func (s *Store) recordSize(m *message.Message, withCRC bool) int {
+	const separators = 2 // of a property
+	size := framing.MinSize + len(m.Body) + len(m.Topic)
+	add := func(bytes int, isPresent bool) {
+		if isPresent {
+			size += bytes
+		}
+	}
+	born := m.BornHost
+	if !born.IsValid() {
+		born = s.options.StoreHost
+	}
+	add(framing.HostV6-framing.HostV4, born.Addr().Is6())
+	add(framing.HostV6-framing.HostV4, s.options.StoreHost.Addr().Is6())
+	add(1, len(m.Topic) > framing.MaxTopicV1)
+	add(framing.PropCRCSize, withCRC)
+	add(len(message.PropKeys)+len(m.Keys)+separators, m.Keys != "")
+	add(len(message.PropTags)+len(m.Tags)+separators, m.Tags != "")
+	add(len(message.PropUniqueKey)+len(m.UniqueKey)+separators, m.UniqueKey != "")
 	if len(m.Headers) > 0 {
-		size += headers.Size(m.Headers)
+		size += len(headers.Property) + headers.Size(m.Headers) + separators
 	}
 	for _, p := range m.Properties {
-		mayBeOmitted := p.Name == headers.Property || p.Name == message.PropCRC || p.Name == framing.PropCall
-		if !mayBeOmitted {
-			size += len(p.Name) + len(p.Value) + 1
-		}
+		isReplaced := p.Name == headers.Property && len(m.Headers) > 0
+		isOmitted := isReplaced || p.Name == message.PropCRC || p.Name == framing.PropCall
+		add(len(p.Name)+len(p.Value)+separators, !isOmitted)
 	}
 	return size
 }
@@ -278,7 +300,7 @@ func (s *Store) admitMessage(b *appendBatch, m *message.Message) error {
 		return fmt.Errorf("%w: UniqueKey needs Options.Deduplication", ErrInvalid)
 	}
 	mayNameQueue := m.QueueID > 0 || len(m.Properties) > 0 // every topic has queue 0
-	if isAccepted := b.rule().IgnoresMaxBody; mayNameQueue && s.catalog != nil && !isAccepted {
+	if mayNameQueue && s.catalog != nil && !b.rule().IgnoresMaxBody && !b.isCheck {
 		if err := s.admitQueue(m); err != nil {
 			return err
 		}
@@ -323,13 +345,8 @@ func (s *Store) encode(ctx context.Context, b *appendBatch, m *message.Message, 
 	}
 	from := len(b.buf)
 	b.buf = message.AppendRecord(b.buf, &given, s.options.StoreHost, withCRC)
-	if b.call.Session != 0 && withCRC {
-		if err := b.markCall(m, from); err != nil {
-			return err
-		}
-	}
-	if size := int64(len(b.buf) - from); size+framing.BlankSize > s.log.SegmentSize() {
-		return fmt.Errorf("%w: record has %d bytes, segments have %d", ErrInvalid, size, s.log.SegmentSize())
+	if needsName := b.call.Session != 0 && !b.hasCarrier; needsName && (!withCRC || !b.markCall(m, from)) {
+		return errNoRoomForName
 	}
 	if s.window != nil {
 		s.window.Prepare(&b.keys, b.buf[from:])
@@ -401,22 +418,15 @@ func (s *Store) appendOffset(ctx context.Context, q *consumequeue.Queue) (int64,
 // records that accompany its delivery or its copy, in bytes.
 const heldReserve = 1024
 
-// admitHeld returns an error if a new, encoded message waits for a delivery that would not fit into a segment.
-func (s *Store) admitHeld(b *appendBatch, ms []*message.Message) error {
-	limit := int(s.log.SegmentSize()) - heldReserve
-	if len(b.buf) <= limit || b.rule().IgnoresMaxBody {
-		return nil
-	}
-	from := 0
-	for i, end := range b.ends {
-		switch topic := ms[i].Topic; {
-		case end-from <= limit:
-		case b.class.Origin == work.New && s.work.IsHeld(topic):
-			return fmt.Errorf("%w: a waiting record has %d bytes, segments allow %d", ErrInvalid, end-from, limit)
-		case consumequeue.IsTable(topic):
-			return fmt.Errorf("%w: the record of a value has %d bytes, segments allow %d", ErrInvalid, end-from, limit)
-		}
-		from = end
+// admitHeld returns an error if a new message, whose record has a size, waits for a delivery that would not fit into a
+// segment.
+func (s *Store) admitHeld(b *appendBatch, m *message.Message, size int) error {
+	switch limit := int(s.log.SegmentSize()) - heldReserve; {
+	case size <= limit || b.rule().IgnoresMaxBody:
+	case b.class.Origin == work.New && s.work.IsHeld(m.Topic):
+		return fmt.Errorf("%w: a waiting record has %d bytes, segments allow %d", ErrInvalid, size, limit)
+	case consumequeue.IsTable(m.Topic):
+		return fmt.Errorf("%w: the record of a value has %d bytes, segments allow %d", ErrInvalid, size, limit)
 	}
 	return nil
 }
@@ -425,7 +435,7 @@ func (s *Store) admitHeld(b *appendBatch, ms []*message.Message) error {
 // of a queue is stable only under the appender's lock, so a check or a change of that end travels with the record.
 func (s *Store) placeRecords(ctx context.Context, b *appendBatch, ms []*message.Message) error {
 	access, err := s.admitBytes(ctx, b, ms)
-	if err != nil && !b.keys.HasKeys() { // without keys there are no duplicates
+	if err != nil && !b.keys.HasKeys() && !b.isPassed { // without keys there are no duplicates
 		return err
 	}
 	b.refusal = err
@@ -476,10 +486,16 @@ func (s *Store) writeRecords(ctx context.Context, b *appendBatch, ms []*message.
 	if b.buffered && !b.replicas.waits() { // else replicas could get the records only after the write of their batch
 		put = (*commitlog.Appender).Buffer
 	}
+	if b.hasCarrier {
+		put = s.withCarrier(b, put)
+	}
+	if b.isPassed {
+		put = refusing(parts.ErrPassed)
+	}
 	if b.hasTable || b.isDrop {
 		put = s.throughTables(b, put)
 	}
-	if b.refusal != nil { // a batch of duplicates still succeeds, because it needs no space
+	if b.refusal != nil && !b.isPassed { // a batch of duplicates still succeeds, because it needs no space
 		put = refusing(b.refusal)
 	}
 	err := s.putRecords(ctx, b, ms, put, now)

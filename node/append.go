@@ -46,8 +46,15 @@ func (n *Node) Put(ctx context.Context, o warmlog.PutOptions, ms ...*message.Mes
 // being the master, the accepted calls that its slaves have not confirmed fail with replication.ErrNotHeld.
 //
 // With [Options].Forward, the calls keep their order through a fail-over instead, and later calls of Put and Sync wait
-// behind them. A batch then has no place yet when PutAsync returns, so accepted is false only for an invalid message, a
-// closed node, or a context that has ended during the wait for room. The callback gets any other refusal.
+// behind them. A batch then has no place yet when PutAsync returns, so accepted is false only for what this node can
+// refuse itself: an invalid or oversized message, invalid options, a closed node, or a context that has ended during
+// the wait for room.
+//
+// The callback gets the refusals of the master. After one for space or a limit, the calls of PutAsync and Put for the
+// same queues that have begun before that callback fail, too, and their errors wrap the first one. So a pipeline leaves
+// no gap if its callback stops it. To be sure that no call begins in between, let both take a lock: a call from another
+// goroutine waits up to 100 ms for the callback of a refusal to return, and otherwise counts as an earlier one. A
+// conflict, a *warmlog.MovedError and a duplicate stop no other call. A master of release 0.8 stops none at all.
 func (n *Node) PutAsync(
 	ctx context.Context, o warmlog.PutOptions, done func([]warmlog.Appended, error), ms ...*message.Message,
 ) (accepted bool) {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/node/calls"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -63,8 +64,21 @@ func (r *putRequest) Code(c *calls.Codec) {
 	})
 }
 
+// Check implements calls.Checked.
+func (r *putRequest) Check(s *warmlog.Store) error { return calls.CheckPut(s, r.options, r.messages) }
+
 // Size implements calls.Sized.
-func (r *putRequest) Size() int64 { return calls.SizeOf(r.messages) }
+func (r *putRequest) Size() int { return calls.SizeOf(r.messages) }
+
+// Queues implements calls.Appending.
+func (r *putRequest) Queues() (all []consumequeue.Named) {
+	for _, m := range r.messages {
+		if m != nil {
+			all = append(all, consumequeue.Named{Topic: m.Topic, ID: m.QueueID})
+		}
+	}
+	return slices.Compact(all)
+}
 
 // places is the answer to a putRequest.
 type places []warmlog.Appended
@@ -93,10 +107,7 @@ func (n *Node) forwardPut(
 		return nil, failure
 	}
 	var answer places
-	err := calls.Validate(ms)
-	if err == nil {
-		err = n.calls.Do(ctx, kind, r, &answer)
-	}
+	err := n.calls.Do(ctx, kind, r, &answer)
 	if changesTable(ms) {
 		n.changes.note(answer, err)
 	}
@@ -112,7 +123,7 @@ func (n *Node) forwardAsync(
 ) bool {
 	answer, r := new(places), &putRequest{options: o, messages: ms}
 	isChange := changesTable(ms)
-	return n.calls.Go(ctx, calls.Put, r, answer, calls.Validate(ms), func(err error) {
+	return n.calls.Go(ctx, calls.Put, r, answer, func(err error) {
 		if isChange {
 			n.changes.note(*answer, err)
 		}
@@ -124,7 +135,7 @@ func (n *Node) forwardAsync(
 
 // beginPut appends the messages of a call.
 func (n *Node) beginPut(ctx context.Context, c *calls.Call, r *putRequest, done func(calls.Value, error)) bool {
-	parts.SetCall(&r.options, c.ID)
+	parts.SetCall(&r.options, c.ID, c.IsPassed)
 	return n.store.PutAsync(ctx, r.options, func(placed []warmlog.Appended, err error) {
 		done(answerOfPut(placed, err))
 	}, r.messages...)
@@ -156,7 +167,7 @@ func (n *Node) servePut(ctx context.Context, c *calls.Call, r *putRequest) (call
 			return nil, calls.Unknown(errors.New("the log of the master has had too many epochs since the append"))
 		}
 	}
-	parts.SetCall(&r.options, c.ID)
+	parts.SetCall(&r.options, c.ID, false)
 	return answerOfPut(n.store.Put(ctx, r.options, r.messages...))
 }
 

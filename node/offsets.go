@@ -9,6 +9,7 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/positions"
+	"github.com/warmlog/warmlog/internal/node/calls"
 	"github.com/warmlog/warmlog/internal/node/offsets"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/store/trim"
@@ -22,7 +23,7 @@ var (
 
 	// ErrOffsetsFull is returned for the first offset of a group in a queue, if the offsets have reached
 	// Options.MaxOffsetBytes. Existing offsets can still change. [Node.DeleteGroup] and [Node.DeleteTopic] make room.
-	ErrOffsetsFull = offsets.ErrFull
+	ErrOffsetsFull = calls.Carry("offsets-full", offsets.ErrFull)
 )
 
 // invalidError is an ErrInvalid that is not about a message.
@@ -105,10 +106,14 @@ func (n *Node) CommitMarked(topic, group string, queue int32, offset int64, mark
 // replication.ErrStarting.
 //
 // After a reset, a deletion or a fail-over that may have lost messages, a commit counts only as far as the group has
-// read since, from its new offset on. That holds until the group has read as far as it had before, or up to the end of
-// the queue. A consumer that uses [Node.Pull] is moved back if it leaves messages out, and its commits beyond them
-// return nil. Any other gets a *warmlog.MovedError, at the latest from a later commit, and reads again from that
-// offset. To skip messages in that time, use [Node.Reset].
+// read since, from its new offset on. That holds until the group has read as far as it had before. If the nodes do not
+// know how far that was, it must also reach the end of the queue. A consumer that uses [Node.Pull] is moved back if it
+// leaves messages out, and its commits beyond them return nil. Any other gets a *warmlog.MovedError, at the latest from
+// a later commit, and reads again from that offset. To skip messages in that time, use [Node.Reset].
+//
+// Such a fail-over can also lose a whole group. So from then on, the first commit of a group counts only if the group
+// has read that far at this node under its name, or if the offset is the end of the master's queue. Otherwise the group
+// is treated as if it had been moved to where it has begun, or to 0.
 //
 // Pulls and reads of [Node.Store] that name the Group count at all nodes, once the node has sent its offsets. Reads
 // without a group count only at their own node, and for each group that has never named itself, or whose offset a

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 
+	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/node/calls"
 	"github.com/warmlog/warmlog/internal/store/parts"
 )
@@ -27,6 +28,11 @@ func (r *trimRequest) Code(c *calls.Codec) {
 	c.String(&r.topic)
 	calls.Int(c, &r.id)
 	calls.Int(c, &r.below)
+}
+
+// Check implements calls.Checked.
+func (r *trimRequest) Check(s *warmlog.Store) error {
+	return parts.Of(s).CheckTrim(r.topic, r.id, r.below)
 }
 
 func (n *Node) serveTrim(ctx context.Context, c *calls.Call, r *trimRequest) (calls.Value, error) {

@@ -6,6 +6,8 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/node/calls"
+	"github.com/warmlog/warmlog/internal/node/journal"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -24,6 +26,16 @@ func (t *timer) Code(c *calls.Codec) {
 	c.Message(&t.message)
 	calls.Int(c, &t.due)
 	c.Place(&t.stored)
+}
+
+// Check implements calls.Checked.
+func (t *timer) Check(store *warmlog.Store) error {
+	if t.message == nil {
+		return nil
+	}
+	waiting := *t.message
+	redirect(&waiting, warmlog.JournalTopic, journal.BodyQueue)
+	return parts.Of(store).CheckSubmit(&waiting)
 }
 
 // serveCalls makes the scheduler take the calls of other nodes.

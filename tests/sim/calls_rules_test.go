@@ -3,7 +3,10 @@
 package sim_test
 
 import (
+	"context"
+	"errors"
 	"slices"
+	"strings"
 
 	"github.com/warmlog/warmlog"
 )
@@ -18,7 +21,9 @@ func (c *callers) checkCalls() {
 			c.checkStored(call)
 		case call.isRefused():
 			c.checkRefused(call, stored)
+			c.checkKind(call)
 		}
+		c.checkGap(call, stored)
 	}
 	c.checkCommits(stored)
 	for _, series := range c.series {
@@ -97,6 +102,40 @@ func (c *callers) checkRefused(call *forwardedCall, stored map[string]place) {
 	for _, id := range call.ids {
 		if at, isStored := stored[id]; isStored {
 			c.fail("call-refused", "%s is at %v, but its call at %s has failed: %v", id, at, call.p.name, call.err)
+		}
+	}
+}
+
+// isAny reports whether a call has failed with one of some kinds of errors.
+func (f *forwardedCall) isAny(kinds ...error) bool {
+	return slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(f.err, kind) })
+}
+
+// checkKind checks that the refusal of a call with a condition has a kind, even if its first answer was lost. Only the
+// kind of a refusal for space can get lost, and the calls behind that one repeat it.
+func (c *callers) checkKind(call *forwardedCall) {
+	hasCondition := call.options.ExpectedEnd != nil || call.options.Commit != nil
+	isBehind := strings.Contains(call.err.Error(), "an earlier call")
+	if !hasCondition || !c.r.judges("call-kind", isBehind) {
+		return
+	}
+	if !call.isAny(warmlog.ErrConflict, warmlog.ErrMoved, warmlog.ErrInvalid, warmlog.ErrNoSpace, warmlog.ErrBusy,
+		warmlog.ErrClosed, context.Canceled, context.DeadlineExceeded) {
+		c.fail("call-kind", "the call for %v at %s has an error of no kind: %v", call.ids, call.p.name, call.err)
+	}
+}
+
+// checkGap checks that a call is not stored behind one that the master has refused for space or a limit.
+func (c *callers) checkGap(call *forwardedCall, stored map[string]place) {
+	for _, earlier := range call.behind {
+		isForLimit := earlier.isAny(warmlog.ErrInvalid, warmlog.ErrNoSpace, warmlog.ErrBusy)
+		// As in checkRefused, a rival of the master that has refused both calls can prevail.
+		if !earlier.isRefused() || !isForLimit || !c.r.judges("call-gap", c.r.wasWeak(call.period)) {
+			continue
+		}
+		if at, isStored := stored[call.ids[0]]; isStored {
+			const format = "%s is at %v, behind %s, which has failed: %v"
+			c.fail("call-gap", format, call.ids[0], at, earlier.ids[0], earlier.err)
 		}
 	}
 }

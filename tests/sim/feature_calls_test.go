@@ -38,6 +38,8 @@ type forwardedCall struct {
 	err     error
 	// origins are those that its last record may have. The answer does not name the master that has written it.
 	origins []origin
+	// behind are the accepted calls of its pipeline that had not called back when PutAsync accepted this one.
+	behind []*forwardedCall
 }
 
 // syncedView has the ends of the queues at a node after a call of Sync.
@@ -122,6 +124,9 @@ func (c *callers) begin(p *process, queue int32, messages int) (*forwardedCall, 
 		const group = "movers"
 		from, _, _ := p.Offset(p.ctx, c.name, group, queue) // a new group is at 0
 		call.options.Commit = &warmlog.Commit{Topic: c.name, QueueID: queue, Group: group, From: from, To: from + 1}
+		if chance(4) { // only the master knows that this is beyond the end of the queue
+			call.options.Commit.To += 1 << 40
+		}
 	}
 	c.calls = append(c.calls, call)
 	c.r.observe()
@@ -179,19 +184,24 @@ func (c *callers) put(ctx context.Context, p *process, queue int32) *forwardedCa
 // putSeries calls PutAsync several times, over a time in which a fault may strike. Then it calls Put, which must wait
 // behind those calls.
 func (c *callers) putSeries(ctx context.Context, p *process) {
-	var series []*forwardedCall
+	var series, inFlight []*forwardedCall
 	queue, pause := rand.N(c.used), oneOf(latency, 500*time.Millisecond)
 	for range 2 + rand.N(8) {
 		call, batch := c.begin(p, queue, 1+rand.N(2))
 		earlier := series
 		series = append(series, call)
-		p.PutAsync(ctx, call.options, func(placed []warmlog.Appended, err error) {
+		isAccepted := p.PutAsync(ctx, call.options, func(placed []warmlog.Appended, err error) {
 			if slices.ContainsFunc(earlier, (*forwardedCall).isOpen) {
 				c.fail("async-order", "%s calls back for %v before an earlier call", p.name, call.ids)
 			}
 			c.end(call, placed, err)
 		}, batch...)
 		clear(batch[0].Body) // the caller may reuse it
+		if isAccepted {
+			inFlight = slices.DeleteFunc(inFlight, func(f *forwardedCall) bool { return !f.isOpen() })
+			call.behind = slices.Clone(inFlight)
+			inFlight = append(inFlight, call)
+		}
 		if !wake.Pause(ctx, rand.N(pause)) {
 			break
 		}

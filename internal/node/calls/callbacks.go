@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/warmlog/warmlog/internal/base/tasks"
 	"github.com/warmlog/warmlog/internal/base/wake"
@@ -13,7 +14,12 @@ import (
 type callbacks struct {
 	waiting atomic.Int64           // calls whose callbacks have not begun
 	runner  atomic.Pointer[string] // the ID of the goroutine, or nil
-	changed wake.Point             // a callback has begun, or the goroutine has ended
+	changed wake.Point             // a callback has begun or returned, or the goroutine has ended
+
+	// halting counts the calls that have halted a queue, until their callbacks have returned. begun and returned are
+	// the numbers of the last such calls whose callbacks have got that far.
+	halting         atomic.Int64
+	begun, returned atomic.Uint64
 
 	mu        sync.Mutex
 	queue     []*call // guarded by mu
@@ -43,8 +49,36 @@ func (q *callbacks) run() {
 	for one := q.next(); one != nil; one = q.next() {
 		q.waiting.Add(-1)
 		q.changed.Changed()
+		if !one.halts {
+			one.callback()
+			continue
+		}
+		q.begun.Store(one.number)
 		one.callback()
+		q.returned.Store(one.number)
+		q.halting.Add(-1)
+		q.changed.Changed()
 	}
+}
+
+// maxTelling limits the wait of a call for the callback of a refusal.
+const maxTelling = 100 * time.Millisecond
+
+// told returns the number of the last call with a halt that the caller can know of.
+//
+// If that callback is still running, it may have told the caller, which now repeats the call. Or it waits for a lock
+// that the caller holds while it sends its next message, which would leave a gap. Only the first kind returns soon.
+func (q *callbacks) told() uint64 {
+	returned, begun := q.returned.Load(), q.begun.Load()
+	if begun == returned || q.isCaller() {
+		return begun
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), maxTelling)
+	defer cancel()
+	if q.changed.Wait(ctx, func() bool { return q.returned.Load() >= begun }) != nil {
+		return begun - 1
+	}
+	return begun
 }
 
 // next returns the call whose callback is due. If there is none, the goroutine must end.

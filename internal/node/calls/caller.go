@@ -138,7 +138,11 @@ func (l *lane) appendUnsent(b []byte) []byte {
 			one.since, one.wasSent = l.visible, true
 		}
 		*head = callHead{one.number, one.kind}
-		b = appendFrame(b, head, nil, one.request)
+		var after Value
+		if len(one.order.queues) > 0 {
+			one.order.isBehind, after = l.halts.cause(&one.order) != nil, &one.order
+		}
+		b = appendFrame(b, head, one.request, after)
 	}
 	return b
 }
@@ -162,6 +166,9 @@ func (l *lane) receive(in frames, head *answerHead) error {
 	defer l.mu.Unlock()
 	l.visible, l.failure = head.visible, nil
 	if one := l.open[head.number]; one != nil {
+		if refusal != nil {
+			refusal = l.haltLocked(one, refusal)
+		}
 		l.finishLocked(one, slices.Clone(answer), refusal)
 	}
 	return nil

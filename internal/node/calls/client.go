@@ -42,19 +42,26 @@ func NewClient(store *warmlog.Store) *Client {
 // maxRequest returns the limit of a request in bytes. The messages of a batch have to fit into a segment.
 func maxRequest(store *warmlog.Store) int64 { return store.SegmentSize() + 1<<20 }
 
-// newCall encodes a request.
-func (c *Client) newCall(kind Kind, request Value) (*call, error) {
-	one := &call{kind: kind}
-	if s, ok := request.(Sized); ok {
-		size := s.Size()
-		if size > c.store.SegmentSize() {
-			const format = "%w: the messages have %d bytes, segments have %d"
-			return nil, fmt.Errorf(format, warmlog.ErrInvalid, size, c.store.SegmentSize())
-		}
-		one.request = make([]byte, 0, size+maxHeadSize)
+// newCall checks and encodes a request. The call is never nil.
+func (l *lane) newCall(kind Kind, request Value) (*call, error) {
+	one, store := &call{kind: kind}, l.client.store
+	appending, hasOrder := request.(Appending)
+	if hasOrder = hasOrder && l.isOrdered; hasOrder { // first: the caller knows of no callback that begins from now on
+		one.order.told = l.client.callbacks.told()
 	}
-	if one.request = encode(one.request, request); int64(len(one.request)) > maxRequest(c.store)-maxHeadSize {
-		return nil, fmt.Errorf("%w: the call has %d bytes, more than a segment", warmlog.ErrInvalid, len(one.request))
+	if r, ok := request.(Checked); ok {
+		if err := r.Check(store); err != nil {
+			return one, err
+		}
+	}
+	if hasOrder {
+		one.order.queues = appending.Queues()
+	}
+	if r, ok := request.(Sized); ok {
+		one.request = make([]byte, 0, r.Size()+maxHeadSize)
+	}
+	if one.request = encode(one.request, request); int64(len(one.request)) > maxRequest(store)-maxHeadSize {
+		return one, fmt.Errorf("%w: the call has %d bytes, more than a segment", warmlog.ErrInvalid, len(one.request))
 	}
 	return one, nil
 }
@@ -70,7 +77,7 @@ func (c *Client) Do(ctx context.Context, kind Kind, request, answer Value) error
 		l = &c.ordered
 	}
 	for pauses := (backoff.Backoff{}); ; {
-		one, err := c.newCall(kind, request)
+		one, err := l.newCall(kind, request)
 		if err == nil {
 			err = l.do(ctx, one)
 		}
@@ -89,14 +96,11 @@ func (c *Client) Do(ctx context.Context, kind Kind, request, answer Value) error
 // Go is [Client.Do] with a callback, which gets the error after the answer was filled. The calls of Go take effect in
 // their order, and so do their callbacks. Go waits only for room, and ctx limits only that wait.
 //
-// With a refusal, Go sends nothing, and passes that error to the callback in its turn.
-func (c *Client) Go(ctx context.Context, kind Kind, request, answer Value, refusal error, done func(error)) bool {
-	one := &call{}
-	if refusal == nil {
-		if one, refusal = c.newCall(kind, request); refusal != nil {
-			one = &call{}
-		}
-	}
+// If this node refuses the call, Go sends nothing, returns false, and passes the error to the callback in its turn. A
+// refusal of the master can make later calls fail: see halts.go.
+func (c *Client) Go(ctx context.Context, kind Kind, request, answer Value, done func(error)) bool {
+	one, refusal := c.ordered.newCall(kind, request)
+	one.order.isAsync = true
 	one.callback = func() {
 		if one.err == nil {
 			_, one.err = decode(one.answer, answer)
@@ -106,8 +110,9 @@ func (c *Client) Go(ctx context.Context, kind Kind, request, answer Value, refus
 	return c.ordered.start(ctx, one, refusal)
 }
 
-// HasAsync reports whether a call of [Client.Go] has no answer yet. A later append has to wait behind that one.
-func (c *Client) HasAsync() bool { return c.ordered.async.Load() > 0 }
+// HasAsync reports whether a call of [Client.Go] has no answer yet, or has halted a queue and not called back. A later
+// append has to follow that one.
+func (c *Client) HasAsync() bool { return c.ordered.async.Load() > 0 || c.callbacks.halting.Load() > 0 }
 
 // AfterClose is context.AfterFunc for the end of the client.
 func (c *Client) AfterClose(f func()) (stop func() bool) { return context.AfterFunc(c.ctx, f) }
@@ -151,7 +156,7 @@ func (c *Client) Close() {
 	c.ordered.refuseNew()
 	ctx, cancel := context.WithTimeout(c.ctx, closeGrace)
 	defer cancel()
-	_ = c.ordered.changed.Wait(ctx, func() bool { return !c.HasAsync() }) // the callbacks get the error
+	_ = c.ordered.changed.Wait(ctx, func() bool { return c.ordered.async.Load() == 0 }) // the callbacks get the error
 	c.stop()
 	c.done.Wait()
 	c.unordered.failAll()

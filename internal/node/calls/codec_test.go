@@ -47,7 +47,7 @@ func TestFramesHaveAnySizeUpToTheirLimit(t *testing.T) {
 	var stream []byte
 	sizes := []int{0, bufferSize - lengthSize - 2, bufferSize, 5 * bufferSize, 1}
 	for _, size := range sizes {
-		stream = appendFrame(stream, &callHead{1, Put}, nil, bytes.Repeat([]byte{7}, size))
+		stream = appendFrame(stream, &callHead{1, Put}, bytes.Repeat([]byte{7}, size), nil)
 	}
 	in := newFrames(bytes.NewReader(append(stream, 0x7f, 0, 0, 0)), 6*bufferSize)
 	for _, size := range sizes {

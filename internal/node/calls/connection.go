@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"math"
 	"runtime"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/base/tasks"
 	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -40,6 +42,10 @@ type connection struct {
 	stored     map[uint64][]parts.CallRecord
 	lastStored uint64
 	unknown    error
+	// lastStoredIn is lastStored for each queue.
+	lastStoredIn map[consumequeue.Named]uint64
+
+	halts halts // used by the goroutine of run, or by the callback of a refusal while that one waits
 
 	hasPrevailed atomic.Bool // see awaitPrevailing
 
@@ -99,8 +105,13 @@ func (c *connection) search() (err error) {
 		from = min(from, end)
 	}
 	c.stored, err = p.FindCalls(c.ctx, c.session, from)
-	for number := range c.stored {
+	c.lastStoredIn = map[consumequeue.Named]uint64{}
+	for number, records := range c.stored {
 		c.lastStored = max(c.lastStored, number)
+		for _, r := range records {
+			q := consumequeue.Named{Topic: r.Topic, ID: r.QueueID}
+			c.lastStoredIn[q] = max(c.lastStoredIn[q], number)
+		}
 	}
 	if errors.Is(err, warmlog.ErrGone) || errors.Is(err, warmlog.ErrCorrupt) {
 		c.stored, c.unknown, err = nil, Unknown(err), nil
@@ -138,9 +149,10 @@ func (c *connection) begin(head callHead, request []byte) error {
 		c.answer(a, nil, err)
 	case isLost && c.unknown != nil:
 		c.queue(head.number, nil, c.unknown)
-	case isLost && c.isOrdered && head.number < c.lastStored:
-		c.queue(head.number, nil, errPassed)
-	case h.begin != nil && call.Stored == nil && (c.isOrdered || !isLost):
+	case call.Stored != nil && call.Stored[0].Index == parts.CarrierIndex:
+		c.queue(head.number, nil, Unknown(errUnnamed))
+	case h.parse != nil && call.Stored == nil && (c.isOrdered || !isLost):
+		call.IsPassed = isLost && head.number < c.lastStored
 		c.beginInOrder(h, call, attempt{head, math.MaxInt64, a.isEarly}, request)
 	default:
 		request = slices.Clone(request)
@@ -185,12 +197,25 @@ func (c *connection) awaitPrevailing() error {
 // beginInOrder starts a call without a goroutine. After a refusal, the next ordered call waits for the reason: if the
 // refused call will be sent again, none may pass it.
 func (c *connection) beginInOrder(h handler, call *Call, a attempt, request []byte) {
+	o := &order{number: a.number}
+	begin, err := h.parse(request, o)
+	isBehind := o.isBehind || c.halts.cause(o) != nil
+	if err == nil && isBehind && !call.IsPassed { // a passed call writes nothing, and may have had another answer
+		err = errBehind
+	}
+	if err != nil {
+		c.answer(a, nil, c.halt(o, err))
+		return
+	}
 	var answered chan struct{}
 	if c.isOrdered {
 		answered = make(chan struct{})
 	}
-	accepted := h.begin(c.ctx, call, request, func(answer Value, err error) {
-		c.answer(a, answer, err)
+	accepted := begin(c.ctx, call, func(answer Value, err error) {
+		if isBehind && errors.Is(err, parts.ErrPassed) {
+			err = errBehind
+		}
+		c.answer(a, answer, c.halt(o, err))
 		if answered != nil {
 			close(answered)
 		}
@@ -201,6 +226,17 @@ func (c *connection) beginInOrder(h handler, call *Call, a attempt, request []by
 		case <-c.ctx.Done():
 		}
 	}
+}
+
+// halt makes the calls behind a refused one fail, if they would leave a gap. It returns the error for the caller.
+func (c *connection) halt(o *order, err error) error {
+	// If a later call for its queue is stored, the master that has refused this one has found a conflict.
+	hasGoneOn := func(q consumequeue.Named) bool { return c.lastStoredIn[q] > o.number }
+	if err == nil || !o.isAsync || !wouldLeaveGap(err) || slices.ContainsFunc(o.queues, hasGoneOn) {
+		return err
+	}
+	c.halts.add(o, errBehind)
+	return fmt.Errorf("%w; %w", err, errHalts)
 }
 
 // awaitStored waits until the records of an earlier attempt are as safe as an append.
@@ -251,7 +287,7 @@ func (c *connection) queue(number uint64, answer Value, err error) {
 	}
 	c.mu.Lock()
 	c.head = answerHead{number, c.server.visible(), err != nil}
-	c.answers = appendFrame(c.answers, &c.head, answer, nil)
+	c.answers = appendFrame(c.answers, &c.head, nil, answer)
 	c.mu.Unlock()
 	select {
 	case c.queued <- struct{}{}:

@@ -20,5 +20,6 @@
 // acknowledgement behind it may be what frees the disk of a slave.
 //
 // A node has two sessions, each with one connection (lane.go). The ordered one carries the calls of PutAsync, of which
-// none may pass an earlier one. The master is its own caller through a pipe, so it needs no other code (server.go).
+// none may pass an earlier one, or leave a gap behind a refused one (halts.go). The master is its own caller through a
+// pipe, so it needs no other code (server.go).
 package calls

@@ -15,8 +15,7 @@ import (
 // ErrUnknownOutcome is node.ErrUnknownOutcome.
 var ErrUnknownOutcome = errors.New("the call may or may not take effect")
 
-// errPassed is the result of an ordered call whose answer was lost, if the log has only a later one.
-var errPassed = errors.New("the master has stored nothing for the call, and its reason was lost with the connection")
+var errUnnamed = errors.New("the messages fill a segment, so their records do not name the call")
 
 // IsPassing reports whether another master, or the same one a little later, may carry out a call that has failed. The
 // call may have written its records.

@@ -3,6 +3,7 @@ package calls
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -32,6 +33,8 @@ type call struct {
 	number  uint64
 	wasSent bool
 	since   Position // see resumption
+	order   order    // has queues only for an Appending request of the ordered lane
+	halts   bool     // its refusal has halted those queues
 	answer  []byte
 	err     error
 	isDone  atomic.Bool
@@ -60,6 +63,7 @@ type lane struct {
 	failure     error    // of the last connection, unless another one has begun since
 	isConnected bool     // the goroutine runs
 	isClosed    bool
+	halts       halts
 }
 
 func (l *lane) init(c *Client, isOrdered bool) {
@@ -133,6 +137,7 @@ func (l *lane) tryAdd(one *call) (isDecided bool, _ error) {
 		return false, nil
 	}
 	l.last++
+	one.order.number = l.last
 	one.number, l.open[l.last], l.bytes = l.last, one, l.bytes+len(one.request)
 	if len(l.unsent) > 2*maxCalls { // callers have given up while the master was away
 		l.unsent = slices.DeleteFunc(l.unsent, func(c *call) bool { return c.isDone.Load() })
@@ -167,6 +172,20 @@ func (l *lane) finishLocked(one *call, answer []byte, err error) {
 		l.client.callbacks.wake()
 	}
 	l.changed.Changed()
+}
+
+// haltLocked notes that the refusal of an open call makes later ones fail, if it does. It returns the error for the
+// caller, which wraps the first refusal if the call has failed behind another.
+func (l *lane) haltLocked(one *call, refusal error) error {
+	cause, err := refusal, refusal
+	if first := l.halts.cause(&one.order); first != nil && errors.Is(refusal, errBehind) {
+		cause, err = first, fmt.Errorf("%w: %w", errBehind, first)
+	}
+	if one.halts = one.callback != nil && errors.Is(refusal, errHalts); one.halts {
+		l.halts.add(&one.order, cause)
+		l.client.callbacks.halting.Add(1)
+	}
+	return err
 }
 
 // abandonLocked fails a call that has no answer, unless it is done.

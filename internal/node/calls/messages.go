@@ -2,6 +2,7 @@ package calls
 
 import (
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 )
 
@@ -45,31 +46,35 @@ func (c *Codec) Place(p *warmlog.Appended) {
 	c.Bool(&p.Duplicate)
 }
 
-// Sized is a request with messages. A short list can name one large body many times, so a [Client] looks at their size
-// before it copies them.
-type Sized interface{ Size() int64 }
+// Checked is a request that its own node can refuse. A short list can name one large body many times, so a [Client]
+// checks it before it copies it.
+type Checked interface {
+	// Check returns the error that needs no master, or nil.
+	Check(*warmlog.Store) error
+}
 
-// SizeOf returns a size in bytes that the records of valid messages have at least. It is about that of their code.
-func SizeOf(ms []*message.Message) (size int64) {
+// Sized is a request with messages, for which a [Client] allocates the buffer at once.
+type Sized interface{ Size() int }
+
+// SizeOf returns about the size in bytes of the code of valid messages.
+func SizeOf(ms []*message.Message) (size int) {
 	const fixed = 64
 	for _, m := range ms {
-		size += int64(fixed + len(m.Topic) + len(m.Body) + len(m.Tags) + len(m.Keys) + len(m.UniqueKey))
+		size += fixed + len(m.Topic) + len(m.Body) + len(m.Tags) + len(m.Keys) + len(m.UniqueKey)
 		for _, h := range m.Headers {
-			size += int64(len(h.Name) + len(h.Value))
+			size += len(h.Name) + len(h.Value)
 		}
 		for _, p := range m.Properties {
-			size += int64(len(p.Value))
+			size += len(p.Value)
 		}
 	}
 	return size
 }
 
-// Validate returns the error of the first invalid message, for which a caller need not wait for a master.
-func Validate(ms []*message.Message) error {
-	for _, m := range ms {
-		if err := m.Validate(true); err != nil {
-			return err
-		}
+// CheckPut returns the error of warmlog.Store.Put that needs no master, or nil. Package parts cannot name the options.
+func CheckPut(store *warmlog.Store, o warmlog.PutOptions, ms []*message.Message) error {
+	type checker interface {
+		CheckPut(warmlog.PutOptions, []*message.Message) error
 	}
-	return nil
+	return parts.Of(store).Calls.(checker).CheckPut(o, ms)
 }

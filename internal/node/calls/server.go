@@ -20,14 +20,21 @@ type Call struct {
 	// Stored are the confirmed records that an earlier attempt has written. If there are any, the handler must only
 	// make its answer from them.
 	Stored []parts.CallRecord
+	// IsPassed is set if an earlier attempt of an ordered call has written nothing, and the log has a later call. The
+	// handler must find the answer again without a write: see [parts.SetCall].
+	IsPassed bool
 }
 
 // handler carries out the calls of one kind.
 type handler struct {
 	serve func(ctx context.Context, c *Call, request []byte) (Value, error)
-	// begin is nil, or takes the place of serve for a call without stored records: see [HandleInOrder].
-	begin func(ctx context.Context, c *Call, request []byte, done func(Value, error)) bool
+	// parse is nil, or takes the place of serve for a call without stored records: see [HandleInOrder]. It decodes the
+	// request, and the order that may follow it.
+	parse func(request []byte, o *order) (beginFunc, error)
 }
+
+// beginFunc begins a decoded call.
+type beginFunc func(ctx context.Context, c *Call, done func(Value, error)) (accepted bool)
 
 // Server carries out the calls of all nodes while its node is the master.
 type Server struct {
@@ -81,13 +88,14 @@ func HandleInOrder[R any, P request[R]](
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	h := s.handlers[kind]
-	h.begin = func(ctx context.Context, c *Call, encoded []byte, done func(Value, error)) bool {
+	h.parse = func(encoded []byte, o *order) (beginFunc, error) {
 		r := P(new(R))
-		if _, err := decode(encoded, r); err != nil {
-			done(nil, err)
-			return false
+		rest, err := decode(encoded, r)
+		if appending, ok := Value(r).(Appending); ok && len(rest) > 0 {
+			o.queues = appending.Queues()
+			_, err = decode(rest, o)
 		}
-		return begin(ctx, c, r, done)
+		return func(ctx context.Context, c *Call, done func(Value, error)) bool { return begin(ctx, c, r, done) }, err
 	}
 	s.handlers[kind] = h
 }

@@ -13,7 +13,7 @@ import (
 //	caller                         master
 //	resumption ──────────────────▶
 //	                           ◀── answerHead with the number 0, which it repeats each second
-//	callHead and a request ──────▶
+//	callHead, request, order ────▶
 //	                           ◀── answerHead, and an answer or an error, in any order
 
 // Kind selects the handler of a call.
@@ -120,10 +120,10 @@ const (
 	bufferSize = 256 << 10
 )
 
-// appendFrame appends a frame with a head, a value, which may be nil, and further bytes.
-func appendFrame(b []byte, head, v Value, encoded []byte) []byte {
+// appendFrame appends a frame with a head, some bytes, and a value, which may be nil.
+func appendFrame(b []byte, head Value, encoded []byte, v Value) []byte {
 	from := len(b)
-	b = append(encode(encode(append(b, make([]byte, lengthSize)...), head), v), encoded...)
+	b = encode(append(encode(append(b, make([]byte, lengthSize)...), head), encoded...), v)
 	binary.BigEndian.PutUint32(b[from:], uint32(len(b)-from-lengthSize))
 	return b
 }

@@ -7,8 +7,10 @@
 package jobs
 
 import (
+	"cmp"
 	"time"
 
+	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/node/calls"
 	"github.com/warmlog/warmlog/internal/node/workqueue"
 	"github.com/warmlog/warmlog/message"
@@ -32,7 +34,11 @@ func (g *Group) Code(c *calls.Codec) {
 }
 
 func codeLease(c *calls.Codec, l *workqueue.Lease) {
-	c.String(&l.Topic)
+	topic := &l.Topic
+	if len(l.Topic) > message.MaxTopic { // the receipt is stale, and stays so without the rest
+		topic = new(l.Topic[:message.MaxTopic+1])
+	}
+	c.String(topic)
 	calls.Int(c, &l.QueueID)
 	calls.Int(c, &l.Offset)
 	calls.Int(c, &l.Token)
@@ -53,6 +59,9 @@ func (r *take) Code(c *calls.Codec) {
 	calls.Int(c, &r.Wait)
 	c.Bool(&r.IsOneBatch)
 }
+
+// Check implements calls.Checked.
+func (r *take) Check(*warmlog.Store) error { return workqueue.CheckMax(r.Max) }
 
 // taken is its answer.
 type taken struct {
@@ -104,8 +113,13 @@ func (r *settlement) Code(c *calls.Codec) {
 	calls.Slice(c, &r.results, (*calls.Codec).Message)
 }
 
+// Check implements calls.Checked.
+func (r *settlement) Check(store *warmlog.Store) error {
+	return cmp.Or(workqueue.CheckExtension(r.duration), workqueue.CheckResults(store, r.results))
+}
+
 // Size implements calls.Sized.
-func (r *settlement) Size() int64 { return calls.SizeOf(r.results) }
+func (r *settlement) Size() int { return calls.SizeOf(r.results) }
 
 // letterRequest is the request of calls.ListDeadLetters, which begins at the ID, and of calls.RetryDeadLetter.
 type letterRequest struct {

@@ -93,6 +93,7 @@ func (w *Worker) fill(ctx context.Context, d workqueue.Demand, b *workqueue.Batc
 }
 
 func (w *Worker) settle(ctx context.Context, v verdict, cause string, leases ...workqueue.Lease) error {
+	cause = cause[:min(len(cause), workqueue.MaxCause)]
 	return w.Client.Do(ctx, calls.SettleJob, &settlement{Group: w.Group, verdict: v, leases: leases, cause: cause}, nil)
 }
 
@@ -116,9 +117,6 @@ func (w *Worker) Extend(ctx context.Context, l workqueue.Lease, d time.Duration)
 func (w *Worker) Finish(ctx context.Context, l workqueue.Lease, results ...*message.Message) error {
 	if len(results) == 0 {
 		return w.Ack(ctx, l)
-	}
-	if err := calls.Validate(results); err != nil {
-		return err
 	}
 	r := &settlement{Group: w.Group, leases: []workqueue.Lease{l}, results: results}
 	return w.Client.Do(ctx, calls.FinishJob, r, nil)

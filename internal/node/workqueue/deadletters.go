@@ -27,8 +27,8 @@ const (
 	propError    = "DEAD_LETTER_ERROR"
 
 	placeFormat = "%q/%d/%d"
-	// maxCause limits propError, in bytes.
-	maxCause = 1 << 10
+	// MaxCause limits the error that a dead letter keeps, in bytes.
+	MaxCause = 1 << 10
 	// expiredCause is the error of a last attempt that has ended without a result.
 	expiredCause = "the receipt has expired"
 )
@@ -75,7 +75,7 @@ func (g *Group) deadLetter(
 
 // asProperty shortens a text, and replaces the bytes that a property cannot have.
 func asProperty(text string) string {
-	text = strings.ToValidUTF8(text[:min(len(text), maxCause)], "?")
+	text = strings.ToValidUTF8(text[:min(len(text), MaxCause)], "?")
 	return strings.NewReplacer("\x00", "?", "\x01", "?", "\x02", "?").Replace(text)
 }
 

@@ -28,6 +28,9 @@ type Demand struct {
 	IsOneBatch bool
 }
 
+// CheckMax returns an error unless a take may ask for a number of messages.
+func CheckMax(messages int) error { return (&Request{Max: messages}).validateNumbers() }
+
 // maxDemandBytes is the size of the records from which a call takes no further batch.
 const maxDemandBytes = 4 << 20
 
@@ -123,6 +126,15 @@ func (g *Group) Renew(ctx context.Context, l Lease) error {
 		return err
 	}
 	return confirm(true)
+}
+
+// CheckResults returns the error of [Group.Finish] that needs no master, or nil.
+func CheckResults(store *warmlog.Store, results []*message.Message) error {
+	err := parts.Of(store).CheckSubmit(results...)
+	for i := 0; i < len(results) && err == nil; i++ {
+		err = validQueue(results[i].Topic, results[i].QueueID)
+	}
+	return err
 }
 
 // Finish acknowledges a message, and appends one or more results in the same atomic batch.

@@ -96,10 +96,18 @@ func (g *Group) AckOffsets(ctx context.Context, topic string, queueID int32, off
 	return len(changes), nil
 }
 
+// CheckExtension returns an error unless [Group.Extend] takes a duration.
+func CheckExtension(d time.Duration) error {
+	if d < 0 {
+		return fmt.Errorf("extend: the duration %v is negative", d)
+	}
+	return nil
+}
+
 // Extend implements group.Group.Extend.
 func (g *Group) Extend(ctx context.Context, l Lease, d time.Duration) (Lease, error) {
-	if d < 0 {
-		return l, fmt.Errorf("extend: the duration %v is negative", d)
+	if err := CheckExtension(d); err != nil {
+		return l, err
 	}
 	g = g.replicasOptional()
 	err := g.journal.Commit(ctx, g.class, func(st *journal.State) error {

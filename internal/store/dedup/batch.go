@@ -164,10 +164,7 @@ func (b *Batch) putFresh(records []commitlog.Record, review func() error, put fu
 // Find returns the place of the earlier record with the key of a valid message. It is for a caller that orders its own
 // appends, and makes them with repeats.
 func (w *Window) Find(m message.Message, now int64) (p Place, isDuplicate bool) {
-	body := m.Body // not worth a copy
-	m.Body, m.BornHost = nil, netip.AddrPortFrom(netip.IPv4Unspecified(), 0)
-	v := message.ViewOf(message.AppendRecord(nil, &m, m.BornHost, false))
-	k := w.keyWithBody(&v, body)
+	k := w.keyOfMessage(m)
 	if !k.exists() {
 		return Place{}, false
 	}
@@ -178,6 +175,19 @@ func (w *Window) Find(m message.Message, now int64) (p Place, isDuplicate bool) 
 		return Place{}, false
 	}
 	return w.entries.at(n).Place, true
+}
+
+// HasKey reports whether a valid message can be a duplicate.
+func (w *Window) HasKey(m message.Message) bool {
+	k := w.keyOfMessage(m)
+	return k.exists()
+}
+
+func (w *Window) keyOfMessage(m message.Message) key {
+	body := m.Body // not worth a copy
+	m.Body, m.BornHost = nil, netip.AddrPortFrom(netip.IPv4Unspecified(), 0)
+	v := message.ViewOf(message.AppendRecord(nil, &m, m.BornHost, false))
+	return w.keyWithBody(&v, body)
 }
 
 // CountDuplicate counts a message that a caller of [Window.Find] has left out.

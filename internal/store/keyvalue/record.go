@@ -138,3 +138,13 @@ func Check(m *message.Message, mayBeCopy bool) error {
 	}
 	return CheckKey(len(c.key))
 }
+
+// ConflictOf returns the conflict of a change whose key has had another version, and has the expected one now. It is
+// nil for a message that expects no version.
+func ConflictOf(m *message.Message) *ConflictError {
+	c, ok := parse(m.Body)
+	if !consumequeue.IsTable(m.Topic) || !ok || c.version == Any {
+		return nil
+	}
+	return &ConflictError{Table: nameOf(m.Topic), Key: string(c.key), Expected: c.version, Current: c.version}
+}

@@ -2,7 +2,10 @@ package work
 
 import (
 	"bytes"
+	"encoding/binary"
 	"strconv"
+
+	"github.com/warmlog/warmlog/message"
 )
 
 // Call identifies a call that a node has forwarded to its master. The records that it writes name it in the property
@@ -42,4 +45,35 @@ func ParseCall(value []byte) (_ Call, index int) {
 		numbers[i], i = n, i+1
 	}
 	return Call{numbers[0], numbers[1]}, int(numbers[2])
+}
+
+// Carrier is a record that names the call of the records after it, which have no room for the property. Its body has
+// the session, the number and LeftOut as unsigned varints.
+type Carrier struct {
+	Call
+	LeftOut []int // the indexes of the duplicates in the batch of the call, in ascending order
+}
+
+// Message returns the message for the record.
+func (c Carrier) Message() *message.Message {
+	body := binary.AppendUvarint(binary.AppendUvarint(nil, c.Session), c.Number)
+	for _, index := range c.LeftOut {
+		body = binary.AppendUvarint(body, uint64(index))
+	}
+	return &message.Message{Topic: JournalTopic, QueueID: CarrierQueue, SysFlag: message.SysFlagRollback, Body: body}
+}
+
+// ParseCarrier reverses [Carrier.Message]. It reports false for any other record.
+func ParseCarrier(v *message.View) (c Carrier, ok bool) {
+	if v.QueueID() != CarrierQueue || string(v.Topic()) != JournalTopic {
+		return c, false
+	}
+	body := bytes.NewReader(v.Body())
+	c.Session, _ = binary.ReadUvarint(body) // the next read fails, too
+	number, err := binary.ReadUvarint(body)
+	for c.Number = number; err == nil && body.Len() > 0; {
+		number, err = binary.ReadUvarint(body)
+		c.LeftOut = append(c.LeftOut, int(number))
+	}
+	return c, err == nil
 }

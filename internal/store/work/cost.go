@@ -7,6 +7,8 @@ const (
 	JournalTopic = "rmq_sys_WARMLOG_JOURNAL"
 	// BodyQueue is the queue of JournalTopic in which messages begin to wait.
 	BodyQueue = 1
+	// CarrierQueue is the queue id of the records that only name a forwarded call. They enter no queue.
+	CarrierQueue = 2
 	// CopyQueue is the queue of JournalTopic with the copies of waiting messages. They do not count for
 	// Retention.MaxBytes.
 	CopyQueue = 3
