@@ -83,6 +83,7 @@
 // # Untrusted clients
 //
 // A port that other machines can reach needs credentials, or [Options].TrustedNetwork: see ports.go.
+// Without them, a port on the loopback interface serves only the account of the broker, and root, on Linux.
 //
 // Clients may send any request. Their use of resources is limited:
 //

@@ -26,6 +26,7 @@ import (
 	"github.com/warmlog/warmlog/internal/broker/wiring"
 	"github.com/warmlog/warmlog/internal/files/tables"
 	"github.com/warmlog/warmlog/internal/node/certs"
+	"github.com/warmlog/warmlog/internal/node/exposure"
 	"github.com/warmlog/warmlog/internal/node/journal"
 	"github.com/warmlog/warmlog/internal/node/lifecycle"
 	nodeoffsets "github.com/warmlog/warmlog/internal/node/offsets"
@@ -346,6 +347,7 @@ func (b *Broker) serve() {
 	o.Logger = b.o.Logger
 	b.server = remoting.NewServer(o)
 	for _, l := range b.listeners {
-		b.done.Go(func() { _ = b.server.Serve(l) }) // until Close
+		guarded := exposure.GuardClients(exposure.Broker, l, b.o.Users != nil, b.o.TrustedNetwork)
+		b.done.Go(func() { _ = b.server.Serve(guarded) }) // until Close
 	}
 }

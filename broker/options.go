@@ -57,12 +57,13 @@ type Options struct {
 	// Users, but without a secret or client certificates, exchanges its log only with brokers that have the same
 	// administrator.
 	Security replication.Security
-	// TrustedNetwork lets the broker start without Users although other machines can reach Listen. Users that it has
+	// TrustedNetwork lets the broker serve other machines and other accounts without Users. Users that it has
 	// stay in force. The option also sets Security.TrustedNetwork, which opens the whole log to each client of HA.
 	TrustedNetwork bool
 	// Users enables access control: see [acl.Load]. Signatures are verified before Wrap gets a request, and permissions
-	// after it. The broker signs its own requests as the administrator. nil: all clients may do everything, so Listen
-	// must be a loopback address, unless TrustedNetwork is set.
+	// after it. The broker signs its own requests as the administrator. nil: each client may do everything. Unless
+	// TrustedNetwork is set, Listen must then be a loopback address, and on Linux the broker serves only the account of
+	// its process, and root.
 	Users *acl.Table
 	// RevealPasswords gives the password of a user to a super user that asks for it over TLS. RocketMQ's proxy needs
 	// that to verify its clients. Lists of users have no passwords, and only the administrator gets its own.

@@ -96,6 +96,7 @@ func (n *Node) serve(ctx context.Context, conn net.Conn) (err error) {
 		n.counters.refused.Add(1)
 		return fmt.Errorf("%w: "+format, append([]any{errRefused}, args...)...)
 	}
+	otherAccount := exposure.AdmitPeer(exposure.Replication, conn, n.o.Secret, n.o.TLS, n.o.TrustedNetwork)
 	if n.o.TLS != nil {
 		secure := secret.ServerTLS(conn, n.o.TLS)
 		if err := secure.HandshakeContext(ctx); err != nil {
@@ -109,6 +110,12 @@ func (n *Node) serve(ctx context.Context, conn net.Conn) (err error) {
 		return err // for example of a port scan
 	}
 	switch {
+	case errors.Is(otherAccount, exposure.ErrLeft):
+		return otherAccount
+	case otherAccount != nil && string(first) == greeting:
+		return n.refuse(l, otherAccount)
+	case otherAccount != nil: // RocketMQ's protocol cannot carry a reason
+		return reject("%w", otherAccount)
 	case string(first) == greeting:
 		_, _ = l.r.Discard(len(greeting)) // it is buffered
 		err := n.serveWarmlog(l)

@@ -19,10 +19,11 @@ import (
 // Server is a name server for brokers and clients.
 type Server struct {
 	// Users limits registrations to super users, so that no other client can redirect producers. Other changes need
-	// permissions. All clients may read routes. Set it before Serve. nil: all clients may do everything.
+	// permissions. All clients may read routes. Set it before Serve. nil: each client may do everything, so on
+	// Linux the server admits only the account of its process, and root.
 	Users *acl.Table
-	// TrustedNetwork lets the server do without Users at a listener that other machines can reach. Users that it has
-	// stay in force. Set it before Serve.
+	// TrustedNetwork lets the server do without Users for other machines and other accounts. Users that it has stay in
+	// force. Set it before Serve.
 	TrustedNetwork bool
 
 	inner    *naming.Server
@@ -50,7 +51,7 @@ func (s *Server) Serve(l net.Listener) error {
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}
-	return s.inner.Serve(l)
+	return s.inner.Serve(exposure.GuardClients(exposure.NameService, l, s.inner.Users != nil, s.TrustedNetwork))
 }
 
 // Close closes all listeners and connections.

@@ -27,7 +27,8 @@ type Conn struct {
 	in         reader
 	done       chan struct{} // closed when err is set
 	opaque     atomic.Int32
-	isAccepted bool // by a server; set before the first request
+	isAccepted bool  // by a server; set before the first request
+	refusal    error // the answer to the first request of a client that is not served; usually nil
 	// Value is free for the handler, which may store its data about the peer there.
 	Value any
 

@@ -40,6 +40,9 @@ func (c *Conn) awaitFirstFrame() error {
 	if err := c.detectTLS(); err != nil {
 		return err
 	}
+	if c.refusal != nil {
+		return c.refuse(c.refusal)
+	}
 	// A large message can take long on a slow link. The buffer grows fourfold, so a frame has only a few steps.
 	c.in.addMemory = func(bytes int) error { return errors.Join(c.addMemory(bytes), c.beginStep()) }
 	_, err := c.in.peek()
@@ -54,6 +57,23 @@ func (c *Conn) awaitFirstFrame() error {
 		c.o.memory.settle(c)
 	}
 	return nil
+}
+
+// refuse answers the first request of a newcomer with the reason, which the client can then report.
+func (c *Conn) refuse(reason error) error {
+	var request Command
+	frame, err := c.in.next()
+	if err == nil && c.decode(frame, &request) == nil && request.IsAnswer() { // see Conn.announce
+		_ = c.conn.SetDeadline(time.Now().Add(c.o.Idle)) // after an error the read fails, too
+		frame, err = c.in.next()
+	}
+	if err == nil && c.decode(frame, &request) == nil && !request.IsOneWay() && !request.IsAnswer() {
+		_, _ = c.writer.Write(Append(nil, &Command{ // the connection ends in any case
+			Code: NoPermission, Remark: reason.Error(),
+			Opaque: request.Opaque, Flag: flagAnswer, Encoding: request.Encoding, Version: Version,
+		}))
+	}
+	return reason
 }
 
 // serveAsClient reads the connection of a client until it ends.

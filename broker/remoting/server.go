@@ -14,6 +14,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/base/dialer"
 	"github.com/warmlog/warmlog/internal/base/logqueue"
+	"github.com/warmlog/warmlog/internal/node/exposure"
 )
 
 // Server accepts and serves connections.
@@ -30,7 +31,7 @@ type Server struct {
 	done      sync.WaitGroup
 }
 
-type counters struct{ refused, invalidFrames, overMemory, plain atomic.Int64 }
+type counters struct{ refused, invalidFrames, overMemory, plain, otherAccounts atomic.Int64 }
 
 // Counters count the connections of a server since it was created.
 type Counters struct {
@@ -78,9 +79,13 @@ func (s *Server) Serve(l net.Listener) error {
 			time.Sleep(20 * time.Millisecond)
 			continue
 		}
+		var refusal error
+		if refused, ok := conn.(*exposure.Refused); ok {
+			conn, refusal = refused.Conn, refused.Cause
+		}
 		conn, ok := s.leaveReserve(conn)
 		c := newConn(conn, &s.o)
-		c.isNewcomer = true
+		c.isNewcomer, c.refusal = true, refusal
 		if !ok || !s.register(c) {
 			if !s.isClosed() { // Accept may return a connection during Close
 				s.countRejected(&s.counters.refused, "too many connections: new ones are refused", conn, nil)
@@ -92,17 +97,24 @@ func (s *Server) Serve(l net.Listener) error {
 			defer s.done.Done()
 			err := c.serve(s)
 			s.unregister(c)
-			switch {
-			case errors.Is(err, ErrFrame):
-				s.countRejected(&s.counters.invalidFrames, "connection closed because of an invalid frame", conn, err)
-			case errors.Is(err, ErrFull):
-				s.countRejected(&s.counters.overMemory, "connection closed because of its use of memory", conn, err)
-			case errors.Is(err, ErrPlain):
-				s.countRejected(&s.counters.plain, "connection without TLS refused", conn, err)
-			case !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed):
-				s.o.Logger.Debug("connection ended", "address", conn.RemoteAddr(), "error", err)
-			}
+			s.reportEnd(conn, err)
 		}()
+	}
+}
+
+// reportEnd counts and logs the reason why a connection has ended.
+func (s *Server) reportEnd(conn net.Conn, err error) {
+	switch {
+	case errors.Is(err, ErrFrame):
+		s.countRejected(&s.counters.invalidFrames, "connection closed because of an invalid frame", conn, err)
+	case errors.Is(err, ErrFull):
+		s.countRejected(&s.counters.overMemory, "connection closed because of its use of memory", conn, err)
+	case errors.Is(err, ErrPlain):
+		s.countRejected(&s.counters.plain, "connection without TLS refused", conn, err)
+	case errors.Is(err, exposure.ErrAccount) && !errors.Is(err, exposure.ErrLeft):
+		s.countRejected(&s.counters.otherAccounts, "connection of another account refused", conn, err)
+	case !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed):
+		s.o.Logger.Debug("connection ended", "address", conn.RemoteAddr(), "error", err)
 	}
 }
 

@@ -30,7 +30,7 @@ const (
 func (c *Conn) detectTLS() error {
 	if c.in.buf[0] != tlsHandshake {
 		if c.o.RequireTLS {
-			return c.refusePlain()
+			return c.refuse(ErrPlain)
 		}
 		return nil
 	}
@@ -62,23 +62,6 @@ func isClosedByAnEnd(err error) bool {
 
 // ErrPlain means that a connection was closed because of [Options].RequireTLS. Its text is the remark of the refusal.
 var ErrPlain = errors.New("this server requires TLS (--require-tls): enable TLS in the client")
-
-// refusePlain answers the first request of a plain connection with the reason, which the client can then report.
-func (c *Conn) refusePlain() error {
-	var request Command
-	frame, err := c.in.next()
-	if err == nil && c.decode(frame, &request) == nil && request.IsAnswer() { // see Conn.announce
-		_ = c.conn.SetDeadline(time.Now().Add(c.o.Idle)) // after an error the read fails, too
-		frame, err = c.in.next()
-	}
-	if err == nil && c.decode(frame, &request) == nil && !request.IsOneWay() && !request.IsAnswer() {
-		_, _ = c.conn.Write(Append(nil, &Command{ // the connection ends in any case
-			Code: NoPermission, Remark: ErrPlain.Error(),
-			Opaque: request.Opaque, Flag: flagAnswer, Encoding: request.Encoding, Version: Version,
-		}))
-	}
-	return ErrPlain
-}
 
 // TLS returns the state of the connection's TLS session. ok is false for a plain connection.
 func (c *Conn) TLS() (state tls.ConnectionState, ok bool) {

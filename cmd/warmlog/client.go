@@ -16,6 +16,7 @@ import (
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/broker/typed"
 	"github.com/warmlog/warmlog/internal/node/certs"
+	"github.com/warmlog/warmlog/internal/node/exposure"
 )
 
 // brokerFlag names a running broker. A command that also takes a directory then needs none.
@@ -151,6 +152,10 @@ func (f *brokerFlags) dial(ctx context.Context, o remoting.Options) (_ *client, 
 	if c.greeting, err = c.conn.Call(first, newRequest(remoting.GetBrokerHAStatus, nil)); err != nil {
 		c.close()
 		return nil, f.connectError(err)
+	}
+	if strings.Contains(c.greeting.Remark, exposure.ErrAccount.Error()) { // the broker answers no further request
+		c.close()
+		return nil, fmt.Errorf("connect to the broker at %s: %s", f.address, c.greeting.Remark)
 	}
 	go c.watch()
 	return c, nil

@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/warmlog/warmlog/internal/base/wake"
@@ -28,6 +29,7 @@ const (
 type server struct {
 	v        *voter
 	listener net.Listener
+	refused  atomic.Int64 // connections of other accounts
 
 	mu        sync.Mutex
 	newcomers []net.Conn // guarded by mu
@@ -76,12 +78,16 @@ func (s *server) accept() {
 	}
 }
 
-// serve answers the requests of a connection. It logs no errors, because the other end reports them as a fault.
+// serve answers the requests of a connection. It logs only the refusal of another account, whose log the operator may
+// not see. The other end reports all errors as a fault.
 func (s *server) serve(plain net.Conn) {
 	defer hangUp(plain)
 	defer context.AfterFunc(s.v.ctx, func() { hangUp(plain) })()
 	_ = plain.SetDeadline(time.Now().Add(connectTimeout)) // the next read shows a failure
 	conn, err := s.v.o.admit(plain)
+	if errors.Is(err, exposure.ErrAccount) && !errors.Is(err, exposure.ErrLeft) {
+		s.warnOfAccount(plain, err)
+	}
 	defer s.count(plain, -1)
 	if s.count(plain, 1) > maxConnections {
 		return
@@ -106,6 +112,14 @@ func (s *server) serve(plain net.Conn) {
 		answer := responseOf(s.handle(r))
 		_ = conn.SetDeadline(time.Now().Add(idleTimeout))
 		err = send(conn, answer)
+	}
+}
+
+// warnOfAccount logs the first, second, fourth, eighth … refusal, to keep the log short.
+func (s *server) warnOfAccount(conn net.Conn, cause error) {
+	if n := s.refused.Add(1); n&(n-1) == 0 {
+		s.v.o.Logger.Warn("connection of another account refused",
+			"address", conn.RemoteAddr(), "count", n, "error", cause)
 	}
 }
 

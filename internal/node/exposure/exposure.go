@@ -1,5 +1,6 @@
 // Package exposure decides which ports need credentials: those that other machines can reach, unless the user has
-// declared the network trusted.
+// declared the network trusted. A port on the loopback interface does without them, but then serves only the account of
+// its process, and root: see account.go.
 //
 // Invariant: the owner of a port checks the address that its listener has bound, before it accepts a connection. A name
 // does not prove where a port is, because it can resolve to several addresses, and to others at the next lookup.

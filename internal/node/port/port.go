@@ -140,6 +140,9 @@ type plainConn struct {
 
 func (c *plainConn) Read(b []byte) (int, error) { return c.readThen(c.Conn, b) }
 
+// NetConn returns the accepted connection, for package exposure.
+func (c *plainConn) NetConn() net.Conn { return c.Conn }
+
 type secureConn struct {
 	secret.TLSConn
 	unread
