@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/base/wake"
+	"github.com/warmlog/warmlog/internal/node/exposure"
 	"github.com/warmlog/warmlog/internal/node/secret"
 )
 
@@ -31,18 +32,21 @@ const (
 	connectTimeout = 3 * time.Second
 )
 
-// handshake is one of the four frames that begin a connection:
+// handshake is one of the frames that begin a connection:
 //
 //	connecting end                 listening end
 //	Version, Nonce ──────────────▶
 //	                             ◀── Nonce
+//	TLS ─────────────────────────▶    if the nonce offers it; the handshake of TLS follows
 //	Cluster, Proofs ─────────────▶
 //	                             ◀── Proofs
 //
 // The connecting end sends the first half of a MAC for each of its secrets, and gets the second half of one.
+// Package secret explains how TLS is agreed on, and bound to the secret.
 type handshake struct {
 	Version int      `json:"voters,omitempty"`
 	Nonce   string   `json:"nonce,omitempty"`
+	TLS     bool     `json:"tls,omitempty"`
 	Cluster string   `json:"cluster,omitempty"`
 	Proofs  [][]byte `json:"proofs,omitempty"`
 	Refusal string   `json:"refusal,omitempty"`
@@ -175,7 +179,7 @@ func (o *Options) connect(ctx context.Context, address string) (net.Conn, error)
 	stop := context.AfterFunc(ctx, func() { _ = plain.Close() })
 	conn, err := secret.ClientTLS(ctx, plain, o.TLS, address)
 	if err == nil {
-		err = o.greet(conn)
+		conn, err = o.greet(conn)
 	}
 	if !stop() {
 		err = wake.Explain(ctx.Err(), "it accepts the connection, but does not answer")
@@ -189,9 +193,12 @@ func (o *Options) connect(ctx context.Context, address string) (net.Conn, error)
 
 var errSecret = errors.New("the shared secrets of the two ends differ, or only one of them has a secret")
 
+// secrets returns the forms of the secrets that this end accepts.
+func (o *Options) secrets() [][]byte { return secret.Keys(o.Secret, o.OtherSecrets, o.TrustedNetwork) }
+
 // proofs returns both halves of the MAC for each secret. The prefix makes them worthless at the port of replication.
 func (o *Options) proofs(conn net.Conn, connecting, listening string) (firsts, seconds [][]byte, _ error) {
-	for _, form := range secret.Keys(o.Secret, o.OtherSecrets, o.TrustedNetwork) {
+	for _, form := range o.secrets() {
 		first, second, err := secret.MAC(conn, form, []byte("voters "+connecting), []byte(" "+listening))
 		if err != nil {
 			return nil, nil, err
@@ -208,41 +215,74 @@ func match(ours, theirs [][]byte) int {
 	})
 }
 
-// greet is the handshake of the connecting end.
-func (o *Options) greet(conn net.Conn) error {
-	step := func(h *handshake) (*handshake, error) {
-		if err := send(conn, h); err != nil {
+// step sends a frame of the connecting end, and returns the answer.
+func step(conn net.Conn, h *handshake) (*handshake, error) {
+	if err := send(conn, h); err != nil {
+		return nil, err
+	}
+	answer, err := receive[handshake](conn, maxHandshake)
+	switch {
+	case errors.Is(err, io.EOF):
+		return nil, fmt.Errorf("it has closed the connection: it stops, or %w", errNoVoter)
+	case err == nil && answer.Refusal != "":
+		return nil, fmt.Errorf("it refuses the connection: %.400q", answer.Refusal)
+	}
+	return answer, err
+}
+
+// greet is the handshake of the connecting end. It returns the connection to go on with.
+func (o *Options) greet(conn net.Conn) (net.Conn, error) {
+	nonce := rand.Text()
+	answer, err := step(conn, &handshake{Version: wireVersion, Nonce: nonce})
+	if err != nil {
+		return nil, err
+	}
+	if secret.IsOffer(answer.Nonce) && secret.Encrypts(conn, o.secrets()) {
+		if err := send(conn, &handshake{TLS: true}); err != nil {
 			return nil, err
 		}
-		answer, err := receive[handshake](conn, maxHandshake)
-		switch {
-		case errors.Is(err, io.EOF):
-			return nil, fmt.Errorf("it has closed the connection: it stops, or %w", errNoVoter)
-		case err == nil && answer.Refusal != "":
-			return nil, fmt.Errorf("it refuses the connection: %.300q", answer.Refusal)
+		if conn, err = secret.EncryptDialed(conn); err != nil {
+			return nil, err
 		}
-		return answer, err
-	}
-	nonce := rand.Text()
-	answer, err := step(&handshake{Version: wireVersion, Nonce: nonce})
-	if err != nil {
-		return err
 	}
 	firsts, seconds, err := o.proofs(conn, nonce, answer.Nonce)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if answer, err = step(&handshake{Cluster: o.Cluster, Proofs: firsts}); err != nil {
-		return err
+	if answer, err = step(conn, &handshake{Cluster: o.Cluster, Proofs: firsts}); err != nil {
+		return nil, err
 	}
 	if match(seconds, answer.Proofs) < 0 {
-		return errSecret
+		return nil, errSecret
 	}
-	return nil
+	return conn, nil
+}
+
+// challenge sends the nonce of the listening end, and returns it with the frame that has the proofs of the other end.
+// It also returns the connection to go on with, which has TLS if the other end has asked for that.
+func (o *Options) challenge(conn net.Conn) (_ net.Conn, nonce string, proof *handshake, err error) {
+	nonce = rand.Text()
+	offersTLS := secret.Encrypts(conn, o.secrets())
+	if offersTLS {
+		nonce = secret.Offer(nonce)
+	}
+	if err := send(conn, &handshake{Nonce: nonce}); err != nil {
+		return nil, "", nil, err
+	}
+	proof, err = receive[handshake](conn, maxHandshake)
+	if err != nil || !offersTLS || !proof.TLS {
+		return conn, nonce, proof, err
+	}
+	if conn, err = secret.EncryptAccepted(conn, nil); err != nil {
+		return nil, "", nil, err
+	}
+	proof, err = receive[handshake](conn, maxHandshake)
+	return conn, nonce, proof, err
 }
 
 // admit is the handshake of the listening end. It returns the connection to go on with.
 func (o *Options) admit(conn net.Conn) (net.Conn, error) {
+	otherAccount := exposure.AdmitPeer(exposure.Voter, conn, o.Secret, o.TLS, o.TrustedNetwork)
 	if o.TLS != nil {
 		conn = secret.ServerTLS(conn, o.TLS)
 	}
@@ -251,14 +291,13 @@ func (o *Options) admit(conn net.Conn) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+	if otherAccount != nil {
+		return nil, refuse(otherAccount)
+	}
 	if hello.Version != wireVersion {
 		return nil, refuse(fmt.Errorf("the voter speaks version %d, and not %d", wireVersion, hello.Version))
 	}
-	nonce := rand.Text()
-	if err := send(conn, &handshake{Nonce: nonce}); err != nil {
-		return nil, err
-	}
-	proof, err := receive[handshake](conn, maxHandshake)
+	conn, nonce, proof, err := o.challenge(conn)
 	if err != nil {
 		return nil, err
 	}

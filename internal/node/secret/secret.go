@@ -1,7 +1,9 @@
 // Package secret has the parts of authentication that all connections between nodes share: the keys of the shared
-// secrets, the MAC by which both ends prove that they have it, and the client's side of TLS.
+// secrets, the MAC by which both ends prove that they have it, and TLS. Without a configuration of the user, a secret
+// brings TLS of its own: see encryption.go.
 //
-// A secret is used only while a connection is set up. Nothing that is stored or sent later depends on it.
+// A secret is used only while a connection is set up. Nothing that is stored depends on it, and neither do the keys of
+// TLS, so a secret that leaks later does not reveal recorded traffic.
 package secret
 
 import (
