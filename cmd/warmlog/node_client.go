@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/warmlog/warmlog/broker/remoting"
 	"github.com/warmlog/warmlog/internal/base/textfile"
+	"github.com/warmlog/warmlog/internal/node/exposure"
 	"github.com/warmlog/warmlog/internal/node/groupstate"
 	"github.com/warmlog/warmlog/internal/node/operate"
 	"github.com/warmlog/warmlog/internal/node/purge"
@@ -114,7 +115,7 @@ func (f *targetFlags) explainConnection(err error) error {
 	text, hasTLS := err.Error(), f.ca != "" || f.cert != ""
 	cause, _, _ := strings.Cut(text, ";")
 	switch isSilent := errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded); {
-	case errors.Is(err, context.Canceled):
+	case errors.Is(err, context.Canceled), strings.Contains(text, exposure.ErrAccount.Error()):
 		return err
 	case isSilent:
 		return errors.New("no answer in time; " + hint)
