@@ -50,16 +50,16 @@ func (s *Store) openTables() {
 // checkBytes returns Options.CheckBytes for a recovery. A store with tables must find all its queues: it would take a
 // table that has lost its directory for an empty one, and delete its values.
 func (s *Store) checkBytes() int64 {
-	if s.inner().HasTables() {
+	if s.hasTables() {
 		return -1
 	}
 	return s.options.CheckBytes
 }
 
-// HasTables implements [parts.Reads].
-func (s inner) HasTables() bool { return !s.readOnly && s.state.Last().HasTables }
+// hasTables reports whether a writable store has the format for tables.
+func (s *Store) hasTables() bool { return !s.readOnly && s.state.Last().HasTables }
 
-// raiseFormat makes release 0.7 refuse a store that has got tables from another node, or has lost its state file.
+// raiseFormat records the format for tables in a store that has got them from another node, or has lost its state file.
 func (s *Store) raiseFormat() {
 	if err := s.state.SetHasTables(); err != nil { // the next mark or Open tries again
 		s.options.Logger.Warn("cannot record in the state file that the log has tables", "error", err)
@@ -171,7 +171,7 @@ func (h tablesHost) HasLost(physical int64) bool {
 
 // MayLackQueues counts an empty slave only if it has had tables. Any other cannot tell whether its master is empty.
 func (h tablesHost) MayLackQueues() bool {
-	return h.IsCopying() && (len(h.log.Segments()) == 0 && h.HasTables() || !h.IsNumbered())
+	return h.IsCopying() && (len(h.log.Segments()) == 0 && h.hasTables() || !h.IsNumbered())
 }
 
 func (h tablesHost) Limits() keyvalue.Limits {
@@ -194,11 +194,6 @@ func (h tablesHost) WhileLeading(term int64, f func() error) error {
 }
 
 func (h tablesHost) Begin(ctx context.Context, mark func(end int64) *message.Message) error {
-	if r := h.replicas.Load(); r != nil && r.master != nil {
-		if err := r.master.AdmitTables(); err != nil {
-			return fmt.Errorf("%w: %w", ErrUnsupported, err)
-		}
-	}
 	if err := h.state.SetHasTables(); err != nil {
 		return err
 	}

@@ -14,9 +14,7 @@
 // changes that the same node has made. It sees those of other nodes soon, and certainly after node.Node.Sync. Without
 // that option only the master changes a table. A slave that is still copying the values makes reads wait.
 //
-// The first change of any table fails with warmlog.ErrUnsupported while a slave runs release 0.7. Afterwards that
-// release can neither open the store nor join its group. A RocketMQ broker knows no tables either: its retention
-// deletes their values.
+// A RocketMQ broker knows no tables: its retention deletes their values.
 //
 // # Limits
 //

@@ -29,7 +29,7 @@ type Options struct {
 	// forwarded, and neither are those of package group that do not say so.
 	//
 	// A forwarded message gets the property __CALL#, which takes up to 51 bytes. The master must be a node of this
-	// package, and later than release 0.7. It needs no Forward itself.
+	// package. It needs no Forward itself.
 	Forward bool
 
 	// Store configures the store. The node sets Role. Retention.Readers is extended by the groups with offsets, so

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/warmlog/warmlog/internal/node/secret"
-	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
 // Security protects the replication port. A port that other machines can reach needs a Secret, TLS that verifies client
@@ -77,7 +76,8 @@ func (n *Node) greet(l *link) (nonce []byte, err error) {
 	}
 	theirs, err := l.receiveProof(nonceSize)
 	if err != nil {
-		return nil, noAnswer(err)
+		return nil, fmt.Errorf("no answer to the greeting: %w; the other node may require TLS, or be a RocketMQ "+
+			"broker, which needs Options.Protocol = RocketMQ", err)
 	}
 	ours := []byte(randomID())
 	first, second, err := secret.MAC(l.conn, n.o.secrets()[l.secretForm], ours, theirs)
@@ -104,13 +104,6 @@ func (n *Node) authenticate(l *link) (nonce []byte, err error) {
 	ours := []byte(randomID())
 	if err := l.sendProof(ours); err != nil {
 		return nil, err
-	}
-	old, err := l.speaksVersion1()
-	if err != nil {
-		return nil, err
-	}
-	if old {
-		return nil, n.refuse(l, core.ErrTooOld)
 	}
 	got, err := l.receiveProof(nonceSize + secret.HalfSize)
 	if err != nil {

@@ -89,7 +89,7 @@ func join(t *testing.T, n *Node, h hello) (l *link, nonce []byte, result <-chan 
 	t.Helper()
 	l, result = client(t, func(c net.Conn) error { return n.serve(n.ctx, c) })
 	nonce, err := n.greet(l)
-	h.versions, h.abilities = spoken, allAbilities
+	h.versions, h.Report = spoken, asCurrent(h.Report)
 	h.Cluster, h.Process, h.SegmentSize, h.Epochs = "default", process, 4096, n.state.get().Epochs
 	if err == nil {
 		err = l.sendJSON(kindHello, h)

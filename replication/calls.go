@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"slices"
-	"strings"
 
 	"github.com/warmlog/warmlog/internal/node/secret"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -80,19 +79,11 @@ func (n *Node) call(ctx context.Context, address string, why purpose, use parts.
 		if _, err := n.greet(l); err != nil {
 			return err
 		}
-		h := hello{
-			versions: spoken, abilities: allAbilities, Purpose: why, Cluster: n.o.Cluster, Name: n.o.Name,
-			DeadAfter: n.o.DeadAfter,
-		}
+		h := hello{versions: spoken, Purpose: why, Cluster: n.o.Cluster, Name: n.o.Name, DeadAfter: n.o.DeadAfter}
 		if err := l.sendJSON(kindHello, h); err != nil {
 			return err
 		}
-		err := l.converse(ctx, use)
-		// Release 0.7 refuses the hello with this text, which would not tell an operator what to do.
-		if r, ok := errors.AsType[*refusal](err); ok && strings.HasPrefix(r.Reason, "unknown purpose") {
-			return fmt.Errorf("the node at %s runs a release that takes no calls: upgrade it", address)
-		}
-		return err
+		return l.converse(ctx, use)
 	})
 }
 

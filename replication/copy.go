@@ -185,9 +185,6 @@ func (c *copier) receiveWelcome(ctx context.Context, b []byte) error {
 	if err != nil {
 		return err
 	}
-	if err := c.n.oldPeers.check(w.Name, w.KnowsArchives); err != nil {
-		return refusedHere(err)
-	}
 	if c.result.Report, err = c.link.reportIn(w.Report); err != nil {
 		return err
 	}

@@ -19,7 +19,7 @@
 //
 //   - in static mode, of as many slaves as Options.Acks says; by default one if the master has Options.Replicas,
 //   - in lease mode, of more than half of the in-sync set, and of at least Options.Acks slaves; by default one in a
-//     group of three or four, and two in a larger one. While a member can still run release 0.7, it is the whole set.
+//     group of three or four, and two in a larger one.
 //
 // If the master or a slave has the durability Flushed, that slave has a message only once it has synced it. So a power
 // cut of all nodes loses none.

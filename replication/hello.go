@@ -32,7 +32,6 @@ const (
 // hello is the first frame of a node that connects.
 type hello struct {
 	versions
-	abilities
 
 	Purpose     purpose `json:"purpose,omitempty"`
 	Cluster     string  `json:"cluster"`
@@ -51,6 +50,9 @@ type hello struct {
 	DeadAfter time.Duration `json:"deadAfter,omitempty"`
 	Report    *core.Report  `json:"report,omitempty"` // without its epochs, which are above
 
+	// KnowsArchives is set with toFollow and toComplete, because release 0.8 refuses the node otherwise.
+	KnowsArchives bool `json:"knowsArchives,omitempty"`
+
 	Full bool `json:"full,omitempty"` // its store lacks space: see full.go
 	// Paused is set if its last connection has ended for lack of space, and it still supplies records: see full.go.
 	Paused bool `json:"paused,omitempty"`
@@ -66,10 +68,10 @@ type hello struct {
 	Reads int `json:"reads,omitempty"`
 }
 
-// majority returns how far the node is prepared for majorities.
+// majority returns Report.Majority: see checkRelease.
 func (h *hello) majority() core.Majority {
 	if h.Report == nil {
-		return core.Unaware
+		return 0
 	}
 	return h.Report.Majority
 }
@@ -124,7 +126,7 @@ type welcome struct {
 	Report    *core.Report  `json:"report,omitempty"` // for a node that is not a slave
 
 	Removals core.Removals `json:"removals,omitzero"`
-	Bound    bool          `json:"bound,omitempty"` // see core.State
+	Bound    bool          `json:"bound,omitempty"` // see checkRelease
 
 	KeepPoint int64 `json:"floor,omitempty"` // of the journal, for a full slave: see full.go
 	// Floors tell a slave that is full or starts over which messages the master has removed: see full.go.
@@ -139,12 +141,24 @@ type welcome struct {
 	Extent retention.Extent `json:"extent,omitzero"`
 	// Archive is the head of the archive, for a node that is full or lacks the log with its record.
 	Archive archived.Head `json:"archive,omitzero"`
-	// KnowsArchives is as in the hello: see old_peer.go.
+	// KnowsArchives is as in the hello.
 	KnowsArchives bool `json:"knowsArchives,omitempty"`
 	// Origin is the branch of the archive in which the log continues, if it is a copy. WritesArchive is set if the log
 	// has an archive, and needs no new branch there.
 	Origin        archived.Origin `json:"origin,omitzero"`
 	WritesArchive bool            `json:"writesArchive,omitempty"`
+}
+
+// majority returns the Report.Majority of the node. The welcome to a slave has no report, and only tells whether that
+// is Bound.
+func (w *welcome) majority() core.Majority {
+	switch {
+	case w.Report != nil:
+		return w.Report.Majority
+	case w.Bound:
+		return core.Bound
+	}
+	return 0
 }
 
 // process identifies this run of the program.

@@ -35,7 +35,7 @@ func sayHello(t *testing.T, n *Node, change func(*hello)) (l *link, nonce []byte
 	l, result = client(t, func(c net.Conn) error { return n.serve(n.ctx, c) })
 	nonce, err = n.greet(l)
 	storetest.Must(t, err)
-	h := hello{versions: spoken, abilities: allAbilities, Cluster: "default", Name: "slave", Process: "first"}
+	h := hello{versions: spoken, Report: asCurrent(nil), Cluster: "default", Name: "slave", Process: "first"}
 	change(&h)
 	storetest.Must(t, l.sendJSON(kindHello, h))
 	for {
@@ -50,7 +50,7 @@ func sayHello(t *testing.T, n *Node, change func(*hello)) (l *link, nonce []byte
 
 // ofMaster completes the welcome of a master.
 func ofMaster(w welcome) welcome {
-	w.Name, w.SegmentSize, w.Version, w.KnowsArchives = "master", 4096, wireVersion, true
+	w.Name, w.SegmentSize, w.Version, w.Bound = "master", 4096, wireVersion, true
 	return w
 }
 

@@ -11,8 +11,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
 // link is a connection between two nodes. Only one goroutine may receive.
@@ -149,9 +147,6 @@ func (l *link) refusal(b []byte) error {
 	r, err := decode[refusal](kindRefuse, b)
 	if err != nil {
 		return err
-	}
-	if r.isOfVersion4() {
-		r.Reason = core.ErrTooOld.Error()
 	}
 	return fmt.Errorf("refused by %s: %w", l.peer.address, &r)
 }

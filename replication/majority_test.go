@@ -12,7 +12,7 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
-// startMajority returns an elected group with default options, whose master knows that all stores are bound.
+// startMajority returns an elected group with default options, a second after its start.
 func startMajority(t *testing.T, size int) *group {
 	t.Helper()
 	g := startGroup(t, groupOptions{size: size, ttl: defaultTTL, defaultAcks: true, durability: warmlog.Flushed})

@@ -46,9 +46,7 @@ type master struct {
 	slaves []core.Slave     // a buffer of count; guarded by mu
 	// departures has the end of the last connection on which a slave has followed, by name. It is guarded by mu.
 	departures map[string]departure
-	// hasTables is set once admitTables has succeeded. It is guarded by mu.
-	hasTables bool
-	departed  wake.Point // for a new one
+	departed   wake.Point // for a new one
 	// joined has the values of peers after the last join, so that appends need no lock. It is stored with mu held.
 	joined atomic.Pointer[[]*peer]
 
@@ -100,8 +98,6 @@ func (t tenure) NeedsReplicas() bool { return t.m.confirmed.Load() <= t.m.n.log.
 func (t tenure) Commits() bool { return t.m.n.log.Flushed }
 
 func (t tenure) BeginCommit() { signal(t.m.due) }
-
-func (t tenure) AdmitTables() error { return t.m.admitTables() }
 
 func (t tenure) AskReplicas() func(context.Context) error { return t.m.ask(t.ws) }
 
@@ -286,7 +282,7 @@ func (m *master) appendSlaves(all []core.Slave) []core.Slave {
 			all = append(all, core.Slave{
 				Member: core.Member{ID: p.id, Name: p.name, Address: p.serves}, Held: p.holds(m.n.o.AckFlushed),
 				Since: core.Time(p.since), Heard: core.Time(p.heard.Load()), Promised: core.Time(p.promised.Load()),
-				Echo: core.Time(p.echo.Load()), Majority: core.Majority(p.majority.Load()),
+				Echo: core.Time(p.echo.Load()),
 			})
 		}
 	}
@@ -352,10 +348,6 @@ func (m *master) waitsFor(p *peer, written int64) bool {
 // join registers the connection of a slave. It replaces an older one.
 func (m *master) join(p *peer) error {
 	m.mu.Lock()
-	if m.hasTables && p.isOfLastRelease() { // the first table has come since the check of its hello
-		m.mu.Unlock()
-		return errNoTables
-	}
 	for _, other := range m.peers {
 		if m.n.o.Lease != nil && p.id != "" && other.id == p.id && other.name != p.name && !other.gone.Load() {
 			m.mu.Unlock()

@@ -7,7 +7,6 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
@@ -43,7 +42,6 @@ type Node struct {
 	counters  counters
 	ended     causes // of accepted connections
 	offers    offers
-	oldPeers  oldPeers
 	documents documents
 	repairs   *repairs
 	callees   atomic.Pointer[parts.Callees] // nil: the port takes no calls
@@ -153,7 +151,6 @@ func newNode(store *warmlog.Store, o Options, state *stateFile) *Node {
 	n := &Node{store: store, log: parts.Of(store), o: o, state: state, connections: connections{max: o.MaxLinks}}
 	n.repairs, n.faults = newRepairs(n), fault.NewList(o.Logger)
 	n.faults.IsOver = n.isFaultOver
-	n.oldPeers.limit, n.oldPeers.seen = o.MaxLinks, map[string]time.Time{}
 	n.probing = make(chan struct{}, maxProbes)
 	n.closeOnce = sync.OnceValue(n.close)
 	n.ctx, n.stop = context.WithCancel(context.Background())

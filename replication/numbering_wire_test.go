@@ -102,7 +102,7 @@ func TestMasterSendsNoNumberingBeforeItsWelcome(t *testing.T) {
 		_, err := n.greet(l)
 		storetest.Must(t, err)
 		discardFrames(l)
-		h := hello{versions: spoken, abilities: allAbilities, Cluster: "default", Name: "slave"}
+		h := hello{versions: spoken, Report: asCurrent(nil), Cluster: "default", Name: "slave"}
 		storetest.Must(t, l.sendJSON(kindHello, h))
 		storetest.Must(t, l.sendJSON(kindNumbering, numbering{}))
 		if err := waitfor.Receive(t, "the end of the connection", result); !errors.Is(err, errWire) {

@@ -2,17 +2,17 @@ package replication
 
 import (
 	"errors"
-	"io"
-	"net"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/warmlog/warmlog/internal/testing/storetest"
-	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/replication/internal/core"
 )
+
+// aware is the Majority of a node of release 0.8 that is not bound yet.
+const aware core.Majority = 1
 
 func wantTooOld(t *testing.T, err error) {
 	t.Helper()
@@ -45,8 +45,10 @@ func TestMasterRefusesNodesThatAreTooOld(t *testing.T) {
 	for name, h := range map[string]hello{
 		"a slave of 0.2":     {versions: versions{Oldest: 4}},
 		"a promotion of 0.2": {versions: versions{Oldest: 4}, Purpose: "replace"},
-		"a slave of 0.5":     {versions: versions{4, 5}, abilities: abilities{Clears: true}, Report: promoted},
-		"a promotion of 0.5": {versions: versions{4, 5}, Purpose: toComplete, Wants: wantsReport, Report: promoted},
+		"a slave of 0.7":     {versions: versions{4, 5}, KnowsArchives: true, Report: promoted},
+		"a promotion of 0.7": {
+			versions: versions{4, 5}, KnowsArchives: true, Purpose: toComplete, Wants: wantsReport, Report: promoted,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withScriptedPeer(t, func(t *testing.T, n *Node, p *scriptedPeer) {
@@ -66,60 +68,30 @@ func TestMasterRefusesNodesThatAreTooOld(t *testing.T) {
 	}
 }
 
-func TestMasterRefusesVersion1(t *testing.T) {
-	n := startNode(t, openEmpty(t), Options{})
-	l, result := client(t, func(c net.Conn) error { return n.serve(n.ctx, c) })
-	discardFrames(l)
-	storetest.Must(t, l.send([]byte(greeting)))
-	storetest.Must(t, l.sendJSON(kindHello, hello{versions: versions{Oldest: 1}, Name: "slave"}))
-	wantTooOld(t, waitfor.Receive(t, "the end of the connection", result))
-}
-
-// A master of version 1 does not answer the greeting.
-func TestSlaveNamesTheRemedyForAMasterOfVersion1(t *testing.T) {
-	n := startNode(t, openEmpty(t), Options{Master: At("")})
-	l, result := client(t, func(c net.Conn) error { return n.attach(n.ctx, masterLink(n, c)) })
-	_, err := io.ReadFull(l.conn, make([]byte, len(greeting)))
-	storetest.Must(t, errors.Join(err, l.conn.Close()))
-	err = waitfor.Receive(t, "the end of the connection", result)
-	if !strings.Contains(err.Error(), core.TooOldRemedy) {
-		t.Error(err)
-	}
-}
-
-// The welcome of release 0.5 would move the whole log of the slave to quarantine.
+// The welcome would move the whole log of the slave to quarantine.
 func TestSlaveRefusesAMasterThatIsTooOld(t *testing.T) {
-	forced := epochs{{Number: 9, ID: "x", Term: 9, Forced: true}}
-	for name, c := range map[string]struct {
-		welcome welcome
-		refusal *refusal
-	}{
-		"0.2": {refusal: &refusal{Reason: "it uses version 5 of the protocol, this node version 4"}},
-		"0.5": {welcome: welcome{
-			Name: "peer", Version: 5, SegmentSize: 4096, Epochs: forced, Term: core.Term{Number: 9, Owner: "peer"},
-		}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			withScriptedPeer(t, func(t *testing.T, n *Node, p *scriptedPeer) {
-				epoch, end := n.Epoch(), n.Status().Written
-				storetest.Must(t, n.Follow(t.Context(), At(peerAddress)))
-				p.answers(func(hello) (welcome, *refusal) { return c.welcome, c.refusal })
-				time.Sleep(time.Minute)
-				if s := n.Status(); n.Epoch() != epoch || s.Written != end {
-					t.Errorf("the log has changed: %+v", s)
-				}
-				if attempts := p.count(toFollow, wantsNothing); attempts > 35 {
-					t.Errorf("%d attempts in 70 s", attempts)
-				}
-				p.wantReported(n, "refused")
-				p.mu.Lock()
-				defer p.mu.Unlock()
-				if c.refusal == nil && !strings.Contains(p.told, core.ErrTooOld.Error()) {
-					t.Errorf("the master was told %q", p.told)
-				}
-			})
-		})
+	w := welcome{
+		Name: "peer", Version: 5, SegmentSize: 4096, Epochs: epochs{{Number: 9, ID: "x", Term: 9, Forced: true}},
+		Term: core.Term{Number: 9, Owner: "peer"}, KnowsArchives: true,
 	}
+	withScriptedPeer(t, func(t *testing.T, n *Node, p *scriptedPeer) {
+		epoch, end := n.Epoch(), n.Status().Written
+		storetest.Must(t, n.Follow(t.Context(), At(peerAddress)))
+		p.answers(func(hello) (welcome, *refusal) { return w, nil })
+		time.Sleep(time.Minute)
+		if s := n.Status(); n.Epoch() != epoch || s.Written != end {
+			t.Errorf("the log has changed: %+v", s)
+		}
+		if attempts := p.count(toFollow, wantsNothing); attempts > 35 {
+			t.Errorf("%d attempts in 70 s", attempts)
+		}
+		p.wantReported(n, "refused")
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if !strings.Contains(p.told, core.ErrTooOld.Error()) {
+			t.Errorf("the master was told %q", p.told)
+		}
+	})
 }
 
 // The master is silent. With Acks 1, the answer of the other slave would prove that this log is complete.
@@ -127,31 +99,30 @@ func TestSlaveThatIsTooOldProvesNothingInAPromotion(t *testing.T) {
 	withScriptedPeer(t, func(t *testing.T, n *Node, p *scriptedPeer) {
 		st, end := n.state.get(), n.Status().Written
 		storetest.Must(t, n.Follow(t.Context(), At("127.0.0.1:3000")))
-		slave := func(isUpgraded bool) func(hello) (welcome, *refusal) {
+		slave := func(majority core.Majority) func(hello) (welcome, *refusal) {
 			return func(h hello) (welcome, *refusal) {
 				report := &core.Report{
 					Member: core.Member{Name: "peer"}, Evidence: core.Current, Term: h.Report.Term, Acks: 1,
-					Log: core.History{Epochs: st.Epochs, End: end},
+					Log: core.History{Epochs: st.Epochs, End: end}, Majority: majority,
 				}
 				return welcome{
 					Name: "peer", Version: 5, SegmentSize: 4096, Epochs: st.Epochs, From: end, Shared: end, End: end,
-					Report: report, KnowsArchives: isUpgraded && h.Wants != wantsReport, // as at release 0.7
+					Report: report, KnowsArchives: true,
 				}, nil
 			}
 		}
-		p.answers(slave(false))
+		p.answers(slave(0))
 		for range 2 {
 			err := n.Promote(t.Context(), false)
 			if !errors.Is(err, ErrIncomplete) || !strings.Contains(err.Error(), core.TooOldRemedy) {
 				t.Fatalf("the promotion: %v", err)
 			}
 		}
-		if copies := p.count(toComplete, wantsDocuments); copies != 1 {
+		if copies := p.count(toComplete, wantsDocuments); copies > 0 {
 			t.Errorf("%d attempts to copy", copies)
 		}
 
-		p.answers(slave(true))
-		_, err := p.call(hello{Purpose: toComplete, Wants: wantsReport})
-		storetest.Must(t, errors.Join(err, n.Promote(t.Context(), false)))
+		p.answers(slave(aware))
+		storetest.Must(t, n.Promote(t.Context(), false))
 	})
 }

@@ -36,9 +36,8 @@ type peer struct {
 	// the duration promise with each acknowledgement.
 	promised, promise atomic.Int64
 	// echo is the time of the last frame that a slave has answered, and hurry makes the master send it a heartbeat.
-	echo     atomic.Int64
-	hurry    chan struct{}
-	majority atomic.Uint32 // of a slave, as a core.Majority
+	echo  atomic.Int64
+	hurry chan struct{}
 
 	placed atomic.Bool // a master has said where the log continues
 	gone   atomic.Bool // the connection has ended

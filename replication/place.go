@@ -13,8 +13,7 @@ func (n *Node) place(h *hello) (welcome, error) {
 	es := st.Epochs
 	w := welcome{
 		Name: n.o.Name, SegmentSize: n.store.SegmentSize(), Epochs: es, From: ends.Min, End: ends.Written,
-		Flush: n.o.AckFlushed, DeadAfter: n.o.maxSilence(), Term: st.Term, Policy: st.Policy,
-		Bound:     st.Bound,
+		Flush: n.o.AckFlushed, DeadAfter: n.o.maxSilence(), Term: st.Term, Policy: st.Policy, Bound: true,
 		KeepPoint: n.keepPointFor(h), Archive: n.log.Archive.Offer(), KnowsArchives: true, Removals: st.Removals,
 	}
 	w.Origin, w.WritesArchive = n.log.Archive.Origin(), n.log.Archive.IsEstablished()

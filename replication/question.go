@@ -45,7 +45,6 @@ func (m *master) ask(ws *waiters) (wait func(context.Context) error) {
 }
 
 // withQuestion adds the request for an immediate answer to a heartbeat, if the master has asked since the last one.
-// Slaves of release 0.7 ignore it, and answer with their next heartbeat.
 func (s *server) withQuestion(heartbeat []byte, asked int64) []byte {
 	if asked == s.asked {
 		return heartbeat

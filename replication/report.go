@@ -41,8 +41,6 @@ func (n *Node) askOnce(ctx context.Context, address string) (report core.Report,
 		switch {
 		case err != nil:
 			return err
-		case !w.KnowsArchives && n.oldPeers.has(w.Name):
-			return refusedHere(core.ErrTooOld)
 		case w.Report == nil:
 			return fmt.Errorf("%w: a welcome without a report", errWire)
 		}
@@ -99,8 +97,6 @@ func checkReport(r *core.Report) error {
 	switch {
 	case r.Role > core.Leader || r.Evidence > core.Current:
 		return fmt.Errorf("%w: a report with the role %d and the evidence %d", errWire, r.Role, r.Evidence)
-	case r.Majority > core.Bound:
-		return fmt.Errorf("%w: a report with the stage %d of majorities", errWire, r.Majority)
 	case len(r.Aliases) > core.MaxAliases:
 		return fmt.Errorf("%w: a report with %d former names", errWire, len(r.Aliases))
 	case len(r.Member.Name) > maxName || len(r.Master) > maxName:

@@ -176,7 +176,6 @@ type departure struct {
 	written, flushed int64 // the ends of its log
 	at               int64 // clock time
 	isCornered       bool  // see full.go
-	isOfLastRelease  bool
 }
 
 // noteDepartureLocked records the end of a connection. It drops the oldest departure if there are too many.
@@ -184,7 +183,7 @@ func (m *master) noteDepartureLocked(p *peer) {
 	if p.protocol != Warmlog || p.flushed.Load() < 0 {
 		return
 	}
-	m.departures[p.name] = departure{p.written.Load(), p.flushed.Load(), clock(), m.isCornered(p), p.isOfLastRelease()}
+	m.departures[p.name] = departure{p.written.Load(), p.flushed.Load(), clock(), m.isCornered(p)}
 	if len(m.departures) <= 2*m.n.o.MaxLinks {
 		return
 	}

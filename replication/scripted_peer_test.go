@@ -130,9 +130,19 @@ func (p *scriptedPeer) count(why purpose, what want) (n int) {
 	return n
 }
 
+// asCurrent returns a copy of a report, which may be nil, as a node of this release would send it.
+func asCurrent(r *core.Report) *core.Report {
+	var current core.Report
+	if r != nil {
+		current = *r
+	}
+	current.Majority = core.Bound
+	return &current
+}
+
 // call sends a hello of this release to the node, and returns its welcome.
 func (p *scriptedPeer) call(h hello) (welcome, error) {
-	h.versions, h.abilities = spoken, allAbilities
+	h.versions, h.Report = spoken, asCurrent(h.Report)
 	return p.callAsItIs(h)
 }
 
@@ -153,7 +163,7 @@ func (p *scriptedPeer) callAsItIs(h hello) (welcome, error) {
 func TestTermWithoutRoomForLaterOnesIsNotSaved(t *testing.T) {
 	withScriptedPeer(t, func(t *testing.T, n *Node, p *scriptedPeer) {
 		want := n.state.get().Term
-		report := &core.Report{Role: core.Leader, Term: core.Term{Number: math.MaxInt64, Owner: "peer"}}
+		report := asCurrent(&core.Report{Role: core.Leader, Term: core.Term{Number: math.MaxInt64, Owner: "peer"}})
 		if _, err := p.call(hello{Purpose: toComplete, Wants: wantsReport, Report: report}); err == nil {
 			t.Error("the hello is answered")
 		}

@@ -79,10 +79,6 @@ func (n *Node) serveWarmlog(l *link) error {
 	p := newPeer(them.Name, l.conn.RemoteAddr().String(), Warmlog)
 	p.id, p.process, p.close, p.isFull, p.expects = them.ID, them.Process, l.conn.Close, them.Full, them.Acks
 	p.isPaused, p.hurry = them.Paused, l.hurry
-	p.majority.Store(uint32(them.majority()))
-	if n.o.Lease == nil && them.majority() == core.Unaware { // it repeats the time of no frame
-		p.echo.Store(never)
-	}
 	if host, port, err := net.SplitHostPort(them.Address); err == nil {
 		p.serves = net.JoinHostPort(cmp.Or(host, p.host()), port)
 	}
@@ -142,11 +138,8 @@ func (n *Node) check(h *hello) error {
 	case h.Min < 0 || h.End < h.Min:
 		return fmt.Errorf("its log begins at %d and ends at %d", h.Min, h.End)
 	}
-	if err := cmp.Or(n.oldPeers.check(h.Name, h.KnowsArchives), n.state.get().Admit(h.majority())); err != nil {
+	if err := checkRelease(h.majority()); err != nil {
 		return err // before its report, with which a promotion would depose this master
-	}
-	if h.majority() == core.Unaware && n.log.HasTables() {
-		return errNoTables
 	}
 	switch {
 	case h.Purpose != toFollow && h.Purpose != toComplete:
@@ -285,9 +278,6 @@ func (s *server) place(ctx context.Context) (welcome, error) {
 		first = min(first, s.them.Min)
 	}
 	s.peer.first.Store(first)
-	if w.Bound && s.them.Purpose == toFollow { // it saves the mark before its first acknowledgement
-		s.peer.majority.Store(uint32(core.Bound))
-	}
 	s.proof.Store(&proof)
 	s.same.Store(new(w.Same))
 	if err := s.link.sendJSON(kindWelcome, w); err != nil {

@@ -120,11 +120,7 @@ func (f *stateFile) write(st core.State) error {
 	if f.health != nil && f.health.Displaced() != nil {
 		return f.health.Displaced()
 	}
-	file := f.file()
-	if st.Bound {
-		file.Version = layout.BoundVersion
-	}
-	err := file.Swap(savedState{st, f.witness})
+	err := f.file().Swap(savedState{st, f.witness})
 	if err == nil && !f.named {
 		f.named = true
 		layout.KeepWitness(f.paths, f.witness)

@@ -147,7 +147,7 @@ func (n *Node) supply(ctx context.Context, l *link, ticket string) error {
 		return err
 	}
 	h := hello{
-		versions: spoken, abilities: allAbilities, Purpose: toSupply, Cluster: n.o.Cluster, Name: n.o.Name,
+		versions: spoken, Purpose: toSupply, Cluster: n.o.Cluster, Name: n.o.Name,
 		DeadAfter: n.o.DeadAfter, Ticket: ticket, Reads: maxReads,
 	}
 	if err := l.sendJSON(kindHello, h); err != nil {

@@ -42,8 +42,21 @@ func checkVersions(theirs versions) error {
 	return nil
 }
 
-// decodeWelcome decodes a welcome. It returns an error if the other node has chosen a version that this one does not
-// speak.
+// checkRelease returns core.ErrTooOld for a node of a release before 0.8, given what its hello or welcome says about
+// majorities. Such a node would lose messages: its election asks only one member of the in-sync set, although a
+// majority confirms a record, and its retention deletes the values of tables.
+//
+// It has the same version of the protocol, but says nothing about majorities. Release 0.8 says so in each report. Its
+// welcome to a slave does only if it is bound, but it becomes that by the hello of this node, which comes first.
+func checkRelease(theirs core.Majority) error {
+	if theirs == 0 {
+		return core.ErrTooOld
+	}
+	return nil
+}
+
+// decodeWelcome decodes a welcome. It returns an error if the other node is too old, or has chosen a version that this
+// one does not speak.
 func decodeWelcome(b []byte) (welcome, error) {
 	chosen, err := decode[versions](kindWelcome, b)
 	if err != nil {
@@ -52,5 +65,12 @@ func decodeWelcome(b []byte) (welcome, error) {
 	if err := checkVersions(versions{Oldest: chosen.Oldest}); err != nil {
 		return welcome{}, refusedHere(err)
 	}
-	return decode[welcome](kindWelcome, b)
+	w, err := decode[welcome](kindWelcome, b)
+	if err != nil {
+		return welcome{}, err
+	}
+	if err := checkRelease(w.majority()); err != nil {
+		return welcome{}, refusedHere(err)
+	}
+	return w, nil
 }

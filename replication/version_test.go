@@ -14,10 +14,10 @@ import (
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 )
 
-// Release 0.7 names version 4 as its oldest one.
-func TestMasterWelcomesTheHelloOfRelease07(t *testing.T) {
-	w, err := answerTo(t, `{"version":4,"newestVersion":5,"cluster":"default","name":"slave","knowsArchives":true}`)
-	if err != nil || w.Version != wireVersion || !w.KnowsArchives {
+// That release takes a master without knowsArchives for too old, and becomes bound by the welcome.
+func TestMasterWelcomesTheHelloOfRelease08(t *testing.T) {
+	w, err := answerTo(t, `{"version":5,"newestVersion":5,"cluster":"default","name":"b","report":{"majority":1}}`)
+	if err != nil || w.Version != wireVersion || !w.KnowsArchives || !w.Bound {
 		t.Errorf("%+v, %v", w, err)
 	}
 }
@@ -47,7 +47,8 @@ func answerTo(t *testing.T, hello string) (welcome, error) {
 }
 
 func TestMasterNegotiatesWithLaterReleases(t *testing.T) {
-	w, err := answerTo(t, `{"version":4,"newestVersion":99,"cluster":"default","name":"b","knowsArchives":true,"x":1}`)
+	w, err := answerTo(t,
+		`{"version":4,"newestVersion":99,"cluster":"default","name":"b","report":{"majority":3},"x":1}`)
 	if err != nil || w.Version != wireVersion {
 		t.Errorf("version %d, %v", w.Version, err)
 	}
@@ -67,9 +68,9 @@ func TestSlaveRefusesVersionThatItHasNotOffered(t *testing.T) {
 	if offered, err := decode[versions](kindHello, b); err != nil || offered != spoken {
 		t.Errorf("the slave offers %v, %v", offered, err)
 	}
-	for _, flag := range []string{"adopts", "clears", "knowsArchives"} { // release 0.7 needs them
-		if !strings.Contains(string(b), `"`+flag+`":true`) {
-			t.Errorf("the hello lacks %s: %s", flag, b)
+	for _, member := range []string{`"knowsArchives":true`, `"majority":2`} { // release 0.8 needs them
+		if !strings.Contains(string(b), member) {
+			t.Errorf("the hello lacks %s: %s", member, b)
 		}
 	}
 	storetest.Must(t, l.sendJSON(kindWelcome, welcome{Version: 99, SegmentSize: 4096, StartOver: true}))

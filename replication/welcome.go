@@ -23,7 +23,7 @@ func (n *Node) introduce(l *link, why purpose, what want) (nonce []byte, err err
 		size = 0
 	}
 	h := hello{
-		versions: spoken, abilities: allAbilities, Purpose: why, Cluster: n.o.Cluster, Name: n.o.Name, ID: st.ID,
+		versions: spoken, KnowsArchives: true, Purpose: why, Cluster: n.o.Cluster, Name: n.o.Name, ID: st.ID,
 		Process: process, Address: n.advertised(), SegmentSize: size, Min: ends.Min, End: ends.Written,
 		Epochs: st.Epochs, Wants: what, DeadAfter: n.o.DeadAfter, Report: &report, Full: n.isFull(),
 		Acks: max(n.o.ExpectedAcks, 0),
@@ -118,7 +118,7 @@ func (c *copier) accept(ctx context.Context, w *welcome) error {
 	e := core.Welcomed{
 		Name: w.Name, Address: c.link.peer.name, Copy: c.purpose != toFollow, Epochs: w.Epochs,
 		Keep: w.From, From: w.From, End: w.End, Term: w.Term, Policy: w.Policy, Flush: w.Flush,
-		StartOver: w.StartOver, Removals: w.Removals, Bound: w.Bound,
+		StartOver: w.StartOver, Removals: w.Removals,
 	}
 	if r := c.result.Report; r != nil && e.Copy && len(e.Epochs) == 0 {
 		e.Epochs = c.n.epochsSharedWith(&r.Log)

@@ -18,7 +18,7 @@ import (
 // FuzzFrames reads any bytes as frames, in pieces of any size. Accepted frames are equal to sealed ones, and the buffer does
 // not grow faster than the received bytes.
 func FuzzFrames(f *testing.F) {
-	hello, err := encode(kindHello, hello{versions: spoken, abilities: allAbilities, Name: "slave"})
+	hello, err := encode(kindHello, hello{versions: spoken, Report: asCurrent(nil), Name: "slave"})
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -144,7 +144,7 @@ func FuzzGreeting(f *testing.F) {
 // the master's log.
 func FuzzSlaveFrames(f *testing.F) {
 	n := startNode(f, openEmpty(f), Options{})
-	hi := hello{versions: spoken, abilities: allAbilities, Cluster: "default", Name: "slave", SegmentSize: 4096}
+	hi := hello{versions: spoken, Report: asCurrent(nil), Cluster: "default", Name: "slave", SegmentSize: 4096}
 	f.Add(unsealed(ack{written: 0, flushed: 0}.frame(), seal([]byte("0123456789012345{\"name\":\"a\"}"), kindDocument)), true)
 	f.Add(unsealed(ack{written: 0, flushed: 0}.frame()), false)
 	f.Add(unsealed(seal(make([]byte, headSize), kindWait), seal(make([]byte, headSize+logHeadSize), kindLog)), true)
@@ -201,7 +201,7 @@ func FuzzOffsets(f *testing.F) {
 		connect(t, nil, func(l *link) ([]byte, error) {
 			nonce, err := master.greet(l)
 			h := hello{
-				versions: spoken, abilities: allAbilities, Cluster: "default", Name: "slave", SegmentSize: segmentSize,
+				versions: spoken, Report: asCurrent(nil), Cluster: "default", Name: "slave", SegmentSize: segmentSize,
 				Min: from, End: end, Epochs: epochs,
 			}
 			return nonce, errors.Join(err, l.sendJSON(kindHello, h))
@@ -215,7 +215,7 @@ func FuzzOffsets(f *testing.F) {
 				_, _, err = l.in.next() // the hello
 			}
 			w := welcome{Name: "master", SegmentSize: segmentSize, Epochs: epochs, From: from, End: end, Shared: shared, StartOver: startOver, Same: logRange{From: sameFrom, To: sameTo}}
-			w.Version, w.KnowsArchives = wireVersion, true
+			w.Version, w.Bound = wireVersion, true
 			return nonce, errors.Join(err, l.sendJSON(kindWelcome, w))
 		}, func(c net.Conn) error { return slave.attach(slave.ctx, masterLink(slave, c)) })
 	})

@@ -43,13 +43,15 @@ func jsonVersion(object []byte) int {
 	return head.Version
 }
 
-// BoundVersion is the version of [Store.ReplicationFile] once the group may confirm records by majority. Release 0.7
-// refuses the store then, because its elections would lose such records.
-const BoundVersion = 2
+// replicationVersion is the version of [Store.ReplicationFile]. It has the members of version 1, but release 0.7
+// refuses it, whose elections would lose the records that only a majority has confirmed.
+const replicationVersion = 2
 
 // ReplicationFile returns the file with the state of replication. Its errors for corruption wrap kind.
 func (s Store) ReplicationFile(kind error) Sealed {
-	return Sealed{Path: s.Replication(), Name: "state", Kind: kind, Newest: BoundVersion}
+	return Sealed{
+		Path: s.Replication(), Name: "state", Kind: kind, Version: replicationVersion, Newest: replicationVersion,
+	}
 }
 
 // CheckVersions returns a [NewerError] if a later release has written one of the small files of a store. It changes
@@ -61,7 +63,7 @@ func CheckVersions(s Store) error {
 	for _, file := range []struct {
 		path  string
 		known int
-	}{{s.Deleted(), amendableVersion}, {s.Replication(), BoundVersion}, {s.Clock(), sealedVersion}} {
+	}{{s.Deleted(), amendableVersion}, {s.Replication(), replicationVersion}, {s.Clock(), sealedVersion}} {
 		text, _ := Sealed{Path: file.path}.readFile()
 		if err := CheckJSONVersion(file.path, text, file.known); err != nil {
 			return err

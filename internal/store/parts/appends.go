@@ -28,9 +28,6 @@ type Master interface {
 	// AskReplicas asks the other stores whether this one is still their master. After wait has returned nil, no other
 	// master had accepted a record at the time of the question. It fails like held.
 	AskReplicas() (wait func(context.Context) error)
-	// AdmitTables is called before the first record of a table. It fails if a slave would not keep tables. Otherwise
-	// no such slave joins from then on.
-	AdmitTables() error
 }
 
 // Appends are the methods for the writers at a master. Errors without a package are those of package warmlog.

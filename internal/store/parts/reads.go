@@ -53,8 +53,6 @@ type Reads interface {
 	// source. LocalMessages leaves out removed messages without a report.
 	LocalBounds(ctx context.Context, topic string, id int32) (low, end int64, _ error)
 	LocalMessages(ctx context.Context, topic string, id int32, from int64) iter.Seq2[*message.View, error]
-	// HasTables reports whether a writable store has the format for tables, which release 0.7 refuses.
-	HasTables() bool
 	// Prefetch is the [remote.Prefetcher] of the store. It ignores errors, which the reader gets from its own pull.
 	Prefetch(context.Context, remote.Position)
 }

@@ -13,7 +13,7 @@ func (j Joining) apply(c *Core) {
 	c.hear(r)
 	err := errors.New("this node has changed its role")
 	if c.lead != nil && c.lead.next == nil {
-		if err = cmp.Or(c.state.Admit(r.Majority), c.admitReturn(r.Member)); err == nil {
+		if err = c.admitReturn(r.Member); err == nil {
 			err = c.admitReset(r)
 		}
 		if err == nil {

@@ -26,8 +26,6 @@ type Config struct {
 	Peers []string
 	// LeaseDropsAddresses is set if a copy of the lease names no address of its original: see copies.go.
 	LeaseDropsAddresses bool
-	// Unaware makes the node confirm and elect like release 0.7, so that package sim can try upgrades.
-	Unaware bool
 
 	Acks        int
 	DefaultAcks bool // the options name no number, and Acks is 0: see defaults.go

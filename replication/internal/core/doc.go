@@ -56,7 +56,7 @@
 //
 // The leader of the last term can take the place of the s+1 members, because it has stored each record itself. No step
 // depends on a timer. The lease and the promises only keep a replaced leader from accepting messages that it cannot
-// confirm. majority.go keeps the spare members at 0 while a node may run release 0.7, whose election asks only one.
+// confirm.
 //
 // # The nodes of a group
 //

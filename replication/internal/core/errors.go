@@ -26,11 +26,12 @@ var ErrUnknownNode = fmt.Errorf("%w: the master knows no such name or address", 
 const KeepBoth = "either log may be the only copy of its messages: " +
 	"keep both, and check the directories and addresses of both nodes"
 
-// TooOldRemedy ends the errors for a node or voter that is or may be too old.
-const TooOldRemedy = "upgrade the group through release 0.7, or stop all nodes once and upgrade them together"
+// TooOldRemedy ends the errors for a node or voter that is too old.
+const TooOldRemedy = "upgrade the group through release 0.8, or stop all nodes once and upgrade them together"
 
 // ErrTooOld is the refusal of such a node. Both nodes report it.
-var ErrTooOld = errors.New("the release of one node is too old to replicate with the other: " + TooOldRemedy)
+var ErrTooOld = errors.New("one node runs a release before 0.8, which is too old to replicate with the other: " +
+	TooOldRemedy)
 
 // ErrDown is wrapped by the error of an [Ask] if the machine of the other node has refused the connection. That node
 // does not run, whereas a silent one may only be cut off.

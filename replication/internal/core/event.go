@@ -34,8 +34,6 @@ type Slave struct {
 	Since, Heard, Promised Time
 	// Echo is when the leader has sent the last frame that the slave has answered.
 	Echo Time
-	// Majority is that of its hello, or Bound if its welcome had that mark.
-	Majority Majority
 }
 
 // Events from other nodes.
@@ -57,7 +55,6 @@ type (
 		Policy          Policy
 		Removals        Removals
 		Flush           bool // acknowledgements count once the records are on disk
-		Bound           bool // see State.Bound
 	}
 	// Listed has the addresses of the slaves of the group, by name, as a leader has shared them.
 	Listed struct{ Slaves map[string]string }

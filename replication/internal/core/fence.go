@@ -20,7 +20,6 @@ func (c *Core) hear(r *Report) {
 	c.meet(r)
 	c.learnRemovals(r.Removals)
 	c.checkPromise(r)
-	c.hearMajority(r)
 	if c.attempt != nil {
 		c.addContact(r.Member)
 		if k := c.contactAt(r.Member.Address); k != nil && c.isRemoved(k) {

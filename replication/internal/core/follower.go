@@ -186,7 +186,6 @@ func (c *Core) join(w *Welcomed, visible int64) {
 	s.Policy = c.learnAcks(w)
 	s.Policy.Shown = max(w.Policy.Shown, visible)
 	s.FirstEpoch, c.election.requested = 0, Terms{}
-	s.Bound = s.Bound || w.Bound
 	s.Incomplete = 0 // the end of another log does not count any more
 	if s.Master != "" {
 		s.Master = w.Address

@@ -23,7 +23,6 @@ type inSyncSet struct {
 	// inherited is set until this leader has replaced an inherited set, whose members may lack confirmed records.
 	inherited bool
 
-	bound    []Member // the members and slaves that are known to be bound: see majority.go
 	progress []progress
 	samples  []sample // of the last DeadAfter, and one before
 	compared Time     // see findStragglers
@@ -154,7 +153,8 @@ func (c *Core) electedQuorum() Quorum {
 		sets = withSet(sets, l.change.members)
 	}
 	for _, members := range sets {
-		q.Sets = append(q.Sets, c.setOf(members))
+		slaves := slices.DeleteFunc(slices.Clone(members), c.self().is)
+		q.Sets = append(q.Sets, Set{Slaves: slaves, Spare: MaxSpare(len(members))})
 	}
 	return q
 }
@@ -216,7 +216,6 @@ func (c *Core) wantedSet() []Member {
 		lag := c.now - l.caughtUp(s.Member)
 		stays := lag < deadAfter && slices.ContainsFunc(l.stored, s.is)
 		joins := lag <= deadAfter/3 && s.Held >= 0 && c.seen.End-s.Held <= joinDistance && s.Address != ""
-		joins = joins && (!c.state.Bound || c.isBound(s.Member))
 		if (stays || joins) && !slices.ContainsFunc(want, func(m Member) bool { return m.ID == s.ID }) {
 			want = append(want, s.Member)
 			if c.now-s.Heard <= deadAfter/2 {
@@ -306,7 +305,7 @@ func (c *Core) haveJoined(change *setChange) bool {
 		}
 		lacking++
 	}
-	return lacking <= c.maxSpare(change.members) || !c.state.Bound
+	return lacking <= MaxSpare(len(change.members))
 }
 
 // holds reports whether a node has the log up to a physical offset.

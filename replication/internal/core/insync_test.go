@@ -125,8 +125,8 @@ func TestRecordsWaitOnlyForSlavesThatAreCloseEnoughToJoin(t *testing.T) {
 	}
 }
 
-func TestJoinDependsOnlyOnTheNewMember(t *testing.T) {
-	newLeader(t).connect("b c d", 0, -1, 100).expect("require, save, store abcd")
+func TestJoinWaitsForTheNewMemberButNotForASpareOne(t *testing.T) {
+	newLeader(t).connect("b c d", 100, -1, 100).expect("require, save, store abcd")
 
 	r := newLeader(t).connect("b c d", 100, 100, 99).expect("require, save")
 	r.connect("b c", 100, 100).expect("require")
@@ -137,7 +137,9 @@ func TestMemberThatLagsCountsTowardsTheMinimum(t *testing.T) {
 	r := newLeader(t).pass(deadAfter/2, "b")
 	r.log.End = 200
 	r.step().clock += deadAfter / 2
-	r.connect("b", 100).expect("require, store ab")
+	r.connect("b", 100).expect("require")
+	check(t, "the sets while it lags", spares(r.quorum), "bc1b0")
+	r.connect("b", 200).expect("store ab")
 }
 
 // Two entries for one store or one node would count as two copies of each record.

@@ -153,7 +153,6 @@ func (c *Core) advanceLeader() {
 		if c.advanceDefault() { // first, because the set may shrink again
 			return
 		}
-		c.advanceMajority()
 		c.advanceInSyncSet()
 	}
 	if !l.open && (!c.config.Elected || c.isSettled()) {

@@ -1,33 +1,13 @@
 package core
 
 import (
-	"errors"
 	"fmt"
 	"testing"
 	"time"
 )
 
-// connectAs is connect for slaves whose hellos have one stage of majorities.
-func (r *rig) connectAs(stage Majority, names string, held ...int64) *rig {
-	r.log.Slaves = nil
-	for i, m := range members(names) {
-		s := Slave{Member: m, Held: held[i], Since: r.clock, Heard: r.clock, Majority: stage}
-		r.log.Slaves = append(r.log.Slaves, s)
-	}
-	return r.step()
-}
-
-func reportAs(stage Majority, name string) Report {
-	r := reportOf(name, Follower, "2a")
-	r.Majority = stage
-	return r
-}
-
-// newBoundLeader is newLeader with one spare member.
-func newBoundLeader(t *testing.T) *rig {
-	r := newLeader(t).connectAs(Aware, "b c", 100, 100).expect("save, ask b, ask c")
-	return r.answer(reportAs(Bound, "b"), reportAs(Bound, "c")).forget()
-}
+// newLeaderOfThree is newLeader after both slaves have caught up.
+func newLeaderOfThree(t *testing.T) *rig { return newLeader(t).connect("b c", 100, 100).forget() }
 
 // spares returns the sets of a quorum, each with its number of spare members.
 func spares(q Quorum) (text string) {
@@ -37,92 +17,35 @@ func spares(q Quorum) (text string) {
 	return text
 }
 
-func TestLeaderWaitsForAllUntilEachStoreIsBound(t *testing.T) {
-	r := newLeader(t).connectAs(Aware, "b", 100)
-	check(t, "bound while a member is away", r.disk.Bound, false)
-	r.connectAs(Aware, "b c d", 100, 100, -1)
-	check(t, "bound with all members", r.disk.Bound, true)
-	check(t, "before the answers", spares(r.quorum), "bc0")
-	r.answer(reportAs(Bound, "b"), reportAs(Aware, "c")).forget()
-	check(t, "while one has not saved it", spares(r.quorum), "bc0")
-	r.wait(retryInterval).expect("ask c").answer(reportAs(Bound, "c"))
-	check(t, "after all have", spares(r.quorum), "bc1")
-	check(t, "after one was restored", spares(r.step(Heard{reportAs(Aware, "b")}).quorum), "bc0")
-	check(t, "after its welcome", spares(r.connectAs(Bound, "b c", 100, 100).quorum), "bc1")
+// Release 0.8 would wait for the whole set otherwise, and its welcome would look like that of an earlier release.
+func TestEachNodeReportsThatItIsBound(t *testing.T) {
+	check(t, "a leader", newLeader(t).Report().Majority, Bound)
+	check(t, "a follower", newMember(t, "a b m").Report().Majority, Bound)
 }
 
-func TestLeaderShutsOutNoSlaveThatFollowsIt(t *testing.T) {
-	r := newLeader(t)
-	r.log.Slaves[0].Majority, r.log.Slaves[1].Majority = Aware, Aware
-	r.log.Slaves = append(r.log.Slaves, Slave{Member: member("d"), Held: -1})
-	check(t, "bound beside a slave of release 0.7", r.step().disk.Bound, false)
-
-	pair := leaderOver(t, Config{}, Policy{}, "b").connectAs(Aware, "b", 100)
-	check(t, "a pair is bound", pair.disk.Bound, false)
-	pair.wait(retryInterval).expect("")
-}
-
-// A slave saves the mark of its welcome before its first acknowledgement. Until then it can go back to release 0.7.
-func TestSlaveIsBoundFromItsFirstAcknowledgement(t *testing.T) {
-	r := newBoundLeader(t).step(Heard{reportAs(Aware, "b")})
-	check(t, "before it", r.connectAs(Bound, "b c", -1, 100).isBound(member("b")), false)
-	check(t, "after that of an empty log", r.connectAs(Bound, "b c", 0, 100).isBound(member("b")), true)
-}
-
-func TestLeaderRemembersOnlyItsMembersAndSlavesAsBound(t *testing.T) {
-	r := newBoundLeader(t).step(Heard{reportAs(Bound, "e")})
-	check(t, "after the report of another node", namesOf(r.lead.bound), "bc")
-	r.connectAs(Bound, "b c d", 100, 100, 0).connectAs(Bound, "b c e", 100, 100, 0)
-	check(t, "after a slave has replaced another one", namesOf(r.lead.bound), "bce")
-}
-
-func TestBoundLeaderRefusesRelease07(t *testing.T) {
-	r := newBoundLeader(t).step(Joining{reportAs(Unaware, "d")})
-	refusal, _ := r.last["refuse"].(Refuse)
-	check(t, "the refusal", errors.Is(refusal.Err, ErrUnaware), true)
-	r.connectAs(Aware, "b c d", 100, 100, 100)
-	check(t, "the sets with a slave that is not bound yet", spares(r.quorum), "bc1")
-}
-
-func TestFollowerSavesTheMarkOfAReportOrWelcome(t *testing.T) {
-	w := welcome("1m")
-	w.Bound = true
-	check(t, "after a welcome", newMember(t, "a b m").step(w).disk.Bound, true)
-	check(t, "after a report", newMember(t, "a b m").step(Heard{reportAs(Bound, "b")}).Report().Majority, Bound)
-	check(t, "after another one", newMember(t, "a b m").step(Heard{reportAs(Aware, "b")}).Report().Majority, Aware)
-	b := reportOf("b", Follower, "1m")
-	b.Majority = Bound
-	r := newMember(t, "a b m").step(w).forget().step(Heard{b}).expect("")
-	check(t, "after a later welcome without it", r.step(welcome("1m")).disk.Bound, true)
-}
-
-// The simulator would otherwise try upgrades without a node that elects like release 0.7.
-func TestUnawareNodeNeedsNoSecondWitness(t *testing.T) {
-	r := newRig(t, Config{Elected: true, Acks: 1, Unaware: true}, slaveState())
-	r.step(watched(1, 1, "m", "a b m"), welcome("1m"), watched(2, 1, "", "a b m"))
-	check(t, "it stands", r.last["acquire"] != nil, true)
-	check(t, "its report", r.Report().Majority, Unaware)
+func TestSetOfThreeHasASpareMemberFromTheStart(t *testing.T) {
+	check(t, "the sets", spares(newLeader(t).quorum), "bc1")
 }
 
 func TestSetShrinksOnlyWhenItsRestHasAllRecords(t *testing.T) {
-	r := newBoundLeader(t)
+	r := newLeaderOfThree(t)
 	r.grow(200)
-	r.connectAs(Bound, "b c", 150, 200).step(Heard{Report{Member: member("c"), Term: term("2a"), Leaving: true}})
-	r.connectAs(Bound, "b", 150)
+	r.connect("b c", 150, 200).step(Heard{Report{Member: member("c"), Term: term("2a"), Leaving: true}})
+	r.connect("b", 150)
 	check(t, "a set is stored while only the leaving member has the end", r.last["store"], nil)
 	check(t, "the sets meanwhile", spares(r.quorum), "bc1b0")
-	r.forget().connectAs(Bound, "b", 200).expect("store ab")
+	r.forget().connect("b", 200).expect("store ab")
 	check(t, "the sets while it is stored", spares(r.electedQuorum()), "bc1b0")
 }
 
 // The union of both sets has a spare member, but the smaller one has none.
 func TestSecondComparisonKeepsEachPossibleSet(t *testing.T) {
-	r := newBoundLeader(t).step(Heard{Report{Member: member("c"), Term: term("2a"), Leaving: true}})
-	r.connectAs(Bound, "b", 100)
+	r := newLeaderOfThree(t).step(Heard{Report{Member: member("c"), Term: term("2a"), Leaving: true}})
+	r.connect("b", 100)
 	check(t, "a set is being stored", r.last["store"] != nil, true)
 	r.retake(member("b"), "")
-	r.step().answer(reportAs(Bound, "b"), reportAs(Bound, "c"))
-	r.step(Copied{Address: "b"}, Copied{Address: "c"}).connectAs(Bound, "b c", 100, 100)
+	r.step().answer(reportOf("b", Follower, "2a"), reportOf("c", Follower, "2a"))
+	r.step(Copied{Address: "b"}, Copied{Address: "c"}).connect("b c", 100, 100)
 	check(t, "the sets of the next epoch", spares(r.quorum), "bc1b0bc1")
 }
 
@@ -173,7 +96,7 @@ func TestCandidateKeepsTheLeaseForASlowWitness(t *testing.T) {
 }
 
 func TestLeaderHasASuccessorOnlyWithEnoughWitnesses(t *testing.T) {
-	r := newBoundLeader(t)
+	r := newLeaderOfThree(t)
 	r.grow(200)
 	check(t, "while one slave is a little behind", r.connect("b c", 200, 150).Status().LacksSuccessor, false)
 	check(t, "while the set has a dead member", r.connect("b", 200).Status().LacksSuccessor, true)
@@ -181,12 +104,12 @@ func TestLeaderHasASuccessorOnlyWithEnoughWitnesses(t *testing.T) {
 }
 
 func TestConnectedMemberThatHasNotCaughtUpIsNoSuccessor(t *testing.T) {
-	r := newBoundLeader(t)
+	r := newLeaderOfThree(t)
 	r.grow(200)
 	r.step().clock++
 	check(t, "after it has connected again", fmt.Sprint(r.connect("b c", 200, 150).lagging()), "[c]")
 
-	r = newBoundLeader(t)
+	r = newLeaderOfThree(t)
 	r.clock += deadAfter // both are silent, so the set keeps them
 	check(t, "after DeadAfter", fmt.Sprint(r.step().lagging()), "[b c]")
 }

@@ -162,7 +162,7 @@ func (c *Core) setEvidence() Evidence {
 			ofLeader = max(ofLeader, witness.Evidence)
 		}
 	}
-	return Evidence(max(nthHighest(c.maxSpare(a.members)+1, all), int64(ofLeader)))
+	return Evidence(max(nthHighest(MaxSpare(len(a.members))+1, all), int64(ofLeader)))
 }
 
 // witnessOf returns the report whose evidence counts for a member of the in-sync set, or nil. A member with a new disk

@@ -105,8 +105,7 @@ func (c *Core) Report() Report {
 		Master: cmp.Or(c.state.Master, c.link.accepted), Acks: c.state.Policy.Acks, Restore: c.state.Policy.Restore,
 		AcksChanged: c.state.Policy.Changed, AcksSource: s.Policy.Source, AcksEpoch: c.state.AcksEpoch,
 		Behind: s.Incomplete > 0, FirstEpoch: s.FirstEpoch, Covered: s.Covered, Unused: s.Unused,
-		Majority: c.majority(),
-		Leader:   leader, Aliases: s.Aliases, Stood: s.Stood, Slaves: s.Slaves, Removals: s.Removals,
+		Majority: Bound, Leader: leader, Aliases: s.Aliases, Stood: s.Stood, Slaves: s.Slaves, Removals: s.Removals,
 		Full: c.seen.Full, Stuck: c.resume != 0, Leaving: c.leaving != nil, Lagging: c.lagging(),
 	}
 }

@@ -79,10 +79,6 @@ type State struct {
 	Covered int64 `json:"covered,omitempty"`
 	// Unused are the terms of a lease that the node had requested, and in which it had not led when it was closed.
 	Unused Terms `json:"unused,omitzero"`
-
-	// Bound is set once the group may confirm records by majority. The driver then saves the state in a form that
-	// release 0.7 refuses: see majority.go.
-	Bound bool `json:"bound,omitempty"`
 }
 
 // ownsLastEpoch reports whether this node began the last epoch of its log, or the log has none.

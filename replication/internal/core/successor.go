@@ -20,7 +20,7 @@ func (c *Core) lacksSuccessor() bool {
 		return false
 	}
 	set := c.lead.stored
-	return len(set)-1-len(c.lagging()) <= c.maxSpare(set)
+	return len(set)-1-len(c.lagging()) <= MaxSpare(len(set))
 }
 
 // lagging returns Report.Lagging.

@@ -65,18 +65,11 @@ var leaseFaults = []fault{
 	{"outrun a member", 6, (*node).outrun},
 }
 
-// releaseChange is a further fault of groups that begin with release 0.7.
-var releaseChange = fault{"change the release", 12, (*node).changeRelease}
-
 // strike is the first part of a history. Each history has its own mix of faults, so that rare combinations occur.
 func (w *world) strike() {
 	mix := w.drawMix(faults)
 	if w.elected {
 		mix = append(mix, w.drawMix(leaseFaults)...)
-	}
-	if w.upgrades {
-		mix = append(mix, slices.Repeat([]*fault{&releaseChange}, releaseChange.weight)...)
-		w.upgradeSome()
 	}
 	w.oracle.striking = true
 	ambushes := w.chance(2)

@@ -35,50 +35,6 @@ func (n *node) outrun() {
 	}
 }
 
-// upgradeSome begins an upgrade node by node, which the faults then meet at a random stage.
-func (w *world) upgradeSome() {
-	for _, n := range w.nodes {
-		if w.chance(4) {
-			continue
-		}
-		n.restartWith(false)
-		w.runUntil(2*deadAfter, w.hasConverged)
-	}
-}
-
-// changeRelease upgrades the node, or tries to go back. A store from before the upgrade lets that succeed.
-func (n *node) changeRelease() {
-	n.halt(func() {
-		if n.isOld = !n.isOld; n.isOld && n.w.chance(2) {
-			n.restore(n, true)
-		}
-	})
-	n.w.reach(refusedRelease, n.isOld && !n.state.Bound && n.w.hasBoundNode())
-}
-
-func (n *node) restartWith(isOld bool) {
-	if n.process != nil {
-		n.process.kill(true)
-	}
-	n.isOld = isOld
-	n.start(false)
-}
-
-func (w *world) hasBoundNode() bool {
-	return slices.ContainsFunc(w.nodes, func(n *node) bool { return n.state.Bound })
-}
-
-// finishUpgrade upgrades the remaining nodes, unless the others are too few to shut them out.
-func (w *world) finishUpgrade() {
-	old := slices.DeleteFunc(slices.Clone(w.nodes), func(n *node) bool { return !n.isOld })
-	if core.MaxSpare(len(w.nodes)-len(old)) == 0 && !w.hasBoundNode() {
-		return
-	}
-	for _, n := range old {
-		n.restartWith(false)
-	}
-}
-
 // checkMembers fails if too many members of the in-sync set lack a confirmed record without a fault.
 func (w *world) checkMembers() {
 	o := &w.oracle
@@ -86,13 +42,7 @@ func (w *world) checkMembers() {
 		return
 	}
 	members := slices.DeleteFunc(slices.Clone(w.nodes), func(n *node) bool { return n.suspect || !w.isMember(n) })
-	spare, hasOld := core.MaxSpare(len(w.lease.realSet())), false
-	for _, n := range members {
-		if hasOld = hasOld || n.isOld; !n.state.Bound {
-			spare = 0
-		}
-	}
-	w.reach(mixedReleases, hasOld && slices.ContainsFunc(members, func(n *node) bool { return !n.isOld }))
+	spare := core.MaxSpare(len(w.lease.realSet()))
 	for _, c := range o.confirmed {
 		var lacking []string
 		for _, n := range members {

@@ -25,7 +25,7 @@ type master struct {
 
 // greet handles the hello of a slave.
 func (p *process) greet(c *connection) {
-	if p.state.Admit(c.hello.Majority) != nil || p.step(core.Heard{Report: c.hello}) != nil {
+	if p.step(core.Heard{Report: c.hello}) != nil {
 		p.drop(c, nil)
 		return
 	}
@@ -45,7 +45,6 @@ func (p *process) greet(c *connection) {
 		p.drop(p.slaves[i], nil)
 	}
 	c.Slave, c.up.heard = core.Slave{Member: c.hello.Member, Held: -1, Since: p.w.now}, p.w.now
-	c.Majority = c.hello.Majority
 	p.slaves, p.w.bearers[c.Member] = append(p.slaves, c), c.slave.node
 	p.until = p.quorum.ValidUntil(p.appendSlaves(nil)) // the promise of a replaced connection no longer counts
 	p.admit(c)
@@ -87,9 +86,6 @@ func (p *process) admit(c *connection) {
 		return
 	}
 	c.welcomed, c.sent, c.promise = true, o.From, min(p.quorum.Promise, c.slave.options.deadAfter)
-	if o.Bound {
-		c.Majority = core.Bound
-	}
 	c.toSlave(func() { c.slave.welcomed(c, &o) })
 }
 

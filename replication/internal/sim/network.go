@@ -75,10 +75,6 @@ func (p *process) ask(address string, survey int) {
 	ours := p.core.Report()
 	failed := func(err error) { _ = p.step(core.Answered{Address: address, Survey: survey, Err: err}) }
 	p.call(address, failed, func(server *process, answer func(func())) {
-		if server.state.Admit(ours.Majority) != nil {
-			answer(func() { failed(core.ErrRefused) })
-			return
-		}
 		if _ = server.step(core.Heard{Report: ours}); !server.isAlive() {
 			answer(func() { failed(errReset) })
 			return
@@ -108,7 +104,7 @@ func (p *process) offerTo(
 	return offer{disk: p.disk, Welcomed: core.Welcomed{
 		Name: p.name, Address: p.address, Epochs: ours.Epochs, Keep: shared, From: from, End: ours.End,
 		Term: p.state.Term, Policy: p.state.Policy, Flush: p.options.ackFlushed || p.options.flushed,
-		StartOver: startsOver, Removals: p.state.Removals, Bound: p.state.Bound,
+		StartOver: startsOver, Removals: p.state.Removals,
 	}}, err
 }
 
@@ -169,9 +165,6 @@ func (p *process) copyFrom(source string, wantsLog bool) {
 
 // supply answers a Copy. It also returns the end of the part that both logs must have in common.
 func (p *process) supply(theirs core.Report, wantsLog bool) (o offer, compared int64, err error) {
-	if p.state.Admit(theirs.Majority) != nil {
-		return o, 0, core.ErrRefused
-	}
 	if _ = p.step(core.Heard{Report: theirs}); p.serves || !p.isAlive() {
 		return o, 0, core.ErrRefused
 	}

@@ -62,7 +62,6 @@ type node struct {
 	disk
 	options     settings
 	buffers     bool // it has run without settings.flushed
-	isOld       bool // it runs release 0.7
 	boot, mount string
 	unmounted   bool // the volume is mounted again before the next start
 	snapshots   []disk
@@ -89,7 +88,7 @@ type node struct {
 
 func newNode(w *world, index int) *node {
 	n := &node{w: w, index: index, name: string(rune('a' + index)), boot: "first", mount: "first"}
-	n.address, n.isOld = n.name, w.upgrades
+	n.address = n.name
 	n.answeredFor = map[int]bool{}
 	n.configure()
 	n.wipe()
@@ -120,14 +119,13 @@ func (n *node) start(force bool) {
 		n.unmounted = false
 		n.loseTail()
 	}
-	n.isOld = n.isOld && !n.state.Bound // that release refuses the store, so the operator upgrades the node again
 	isFirst := n.index == 0 && !w.oracle.formed
 	config := core.Config{
 		Name: n.name, Address: n.address, Run: n.name + strconv.Itoa(w.unique()) + "-",
 		Machine: n.machine(), Flushed: n.options.flushed,
 		Elected: w.elected, Init: isFirst || w.peers != nil, Peers: w.peers, Master: n.index == 0, Force: force,
 		Acks: n.options.acks, DefaultAcks: n.options.defaultAcks, DeadAfter: n.options.deadAfter, MaxSlaves: maxNodes,
-		LeaseDropsAddresses: w.hasVoters, Unaware: n.isOld,
+		LeaseDropsAddresses: w.hasVoters,
 	}
 	for _, other := range w.nodes {
 		if other != n && !w.elected {

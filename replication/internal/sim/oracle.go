@@ -38,7 +38,6 @@ const (
 	// Fresh: the same masters get no answers that show them as unreplaced after that.
 	Fresh Rule = "only the latest master gets fresh answers"
 	// InSync: all but the spare members of the in-sync set have each confirmed record, unless a fault has taken it.
-	// There are none while a member could run release 0.7.
 	InSync Rule = "a majority of the members has each confirmed record"
 	// Known: even after a loss beyond the guarantee, only force removes a record from a node that knows it as
 	// confirmed.

@@ -69,7 +69,6 @@ func (w *world) repairAll() {
 			w.setCut(n, other, false)
 		}
 	}
-	w.finishUpgrade()
 	for _, n := range w.nodes {
 		n.repair()
 	}

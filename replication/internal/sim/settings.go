@@ -26,8 +26,6 @@ type setup struct {
 	mixed bool
 	// expires: retention deletes records at each node, at its own pace.
 	expires bool
-	// upgrades: the nodes of an elected group begin with release 0.7.
-	upgrades bool
 }
 
 func (w *world) drawSetup() {
@@ -35,7 +33,6 @@ func (w *world) drawSetup() {
 		nodes: 2 + w.rand.IntN(maxNodes-1), elected: w.chance(2), ttl: w.between(deadAfter/2, 2*deadAfter),
 		mixed: w.chance(3), expires: w.chance(3),
 	}
-	w.upgrades = w.elected && w.chance(3)
 	w.usual = settings{acks: 1, deadAfter: deadAfter, flushed: w.chance(3), ackFlushed: w.chance(4)}
 	if w.chance(2) {
 		w.usual.acks = w.drawAcks()

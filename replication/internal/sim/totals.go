@@ -31,8 +31,6 @@ const (
 	electionLoses     Rare = "an election reports a loss that has happened"
 	spareMember       Rare = "a record is confirmed while a member lacks it"
 	laggingWinner     Rare = "a node that lacks a confirmed record gets the lease"
-	mixedReleases     Rare = "a record is confirmed in a group with two releases"
-	refusedRelease    Rare = "a node of release 0.7 runs beside a bound one"
 	movedGroup        Rare = "an elected group is closed, and goes on with copies of its stores"
 	emptyFounder      Rare = "a node with an empty disk founds a group whose other nodes have records"
 )
@@ -42,7 +40,7 @@ var RareStates = []Rare{
 	lateLog, expiredLog, slaveRestarts, copyRestarts, oldBackup, remounted, otherAcks, inheritedRead,
 	acksRaised, acksLowered, acksRestored, inheritedLowering, reportedLoss, demoted,
 	olderTerm, byPromises, brokenPromise, movedLeader, reclaimed, removedNode, staleSet, electionLoses, movedGroup,
-	spareMember, laggingWinner, mixedReleases, refusedRelease, emptyFounder,
+	spareMember, laggingWinner, emptyFounder,
 }
 
 // Totals count what histories have done.
