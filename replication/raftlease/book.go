@@ -34,6 +34,7 @@ const (
 type book struct {
 	o       *Options
 	own     func() *card // of the voter of this process; returns nil if there is none
+	storage *storage     // of that voter, or nil
 	ctx     context.Context
 	polls   sync.WaitGroup
 	changed wake.Point
@@ -218,8 +219,16 @@ func (b *book) keepIdle(p *place, conn net.Conn) (kept bool) {
 	return kept
 }
 
-// look returns the present knowledge.
+// look returns the present knowledge, without the voters of other groups.
 func (b *book) look() view {
+	v := b.sightings()
+	if b.storage == nil {
+		return v.screen(observer{})
+	}
+	return v.screen(b.storage.get().observer())
+}
+
+func (b *book) sightings() view {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	v := make(view, len(b.places))

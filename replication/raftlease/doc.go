@@ -37,7 +37,7 @@
 // found its original running gets no vote until [Lease.AddVoter]. A rollback stays unnoticed only if the voters that it
 // then meets have not seen it since.
 //
-// The original of a copy may still run. So a copy dials only the voters of its list, those that have dialled it, and
+// The original of a copy may still run. So a copy dials only the voters of its list, the callers that it answers, and
 // the members of the group that these have. It also drops the addresses in the in-sync set that it remembers.
 //
 // # Groups
@@ -47,6 +47,15 @@
 // them, they found the next generation of the group by themselves. healing.go shows why that cannot lead to two
 // masters. [Lease.Recover] founds it without the missing members. A voter of an earlier generation gives up its state
 // as soon as it meets one of the later.
+//
+// Two groups never merge, even if they have the same secret and name, and an address passes from one to the other. A
+// voter with an empty or copied directory joins only a group that answers at another address of its own list. It
+// refuses the calls of any other group, which then counts its address as silent. A voter with a state ignores another
+// group at the addresses of its list, unless that group has a member at this voter's address, too. The nodes follow
+// their voters, and refuse the nodes of another group: see [Lease.Origin].
+//
+// A list that leads only to another group cannot be told from that of a voter which is to be added there. A process
+// without a voter uses the group that has the most addresses of its list.
 //
 // # The parts
 //
@@ -62,6 +71,7 @@
 //	members.go     how a voter gets its vote, also in place of a former member
 //	past.go        what a voter remembers of a state that it has given up
 //	founding.go    how a group begins
+//	strangers.go   which voters are of another group
 //	healing.go     when it begins again; recovery.go has the same by force
 //	wire.go        the frames, and the proof of the secret
 //

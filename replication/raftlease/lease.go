@@ -35,6 +35,7 @@ type Lease struct {
 	mu       sync.Mutex
 	closing  bool      // guarded by mu
 	troubled time.Time // since when each call of Fault has found something; guarded by mu
+	origin   string    // the last one that the process has known; guarded by mu
 }
 
 var _ replication.VotingLease = (*Lease)(nil)
@@ -58,6 +59,10 @@ func Open(o Options) (*Lease, error) {
 	if l.voter == nil {
 		l.book.start(l.ctx, &l.o, func() *card { return nil })
 		return l, nil
+	}
+	l.book.storage = l.voter.storage
+	if own := l.voter.storage.get().observer(); !own.copied {
+		l.origin = own.origin
 	}
 	l.book.start(l.ctx, &l.o, l.voter.card)
 	l.voter.start()

@@ -405,15 +405,17 @@ func TestVoterOfAnotherGroupIsIgnoredAndNamed(t *testing.T) {
 		stray.stop()
 		stray.wipe()
 		r.list = list[:1]
-		r.isolate(stray, memnet.Reset)
 		r.start(stray)
 		stray.wantSet(0)
-		r.isolate(stray, memnet.Intact)
 		r.list = list
 		client := r.client()
 		client.awaitFault("the voter at " + stray.address() + " has another group")
 		client.wantSet(1, "a")
-		stray.wantSet(1, "a")
+		stray.wantSet(0)
 		wantError(t, client.AddVoter(t.Context(), stray.address()), "empty its directory")
+
+		r.restart(func(*host) {}, stray) // with the list of the others
+		stray.awaitFault("has another group")
+		stray.wantSet(1, "a")
 	})
 }

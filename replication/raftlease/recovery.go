@@ -22,6 +22,9 @@ import (
 //
 // The lost voters must stay down, or be able to reach the new group. They then give up their state, and wait for
 // [Lease.AddVoter]. A majority of them that runs on its own would elect a second master.
+//
+// Copied directories whose list has none of the missing members begin a group of their own, as a staging system must.
+// Their originals never join it.
 func (l *Lease) Recover(ctx context.Context) error {
 	v, err := l.survey(ctx)
 	if err != nil {
@@ -153,6 +156,10 @@ func (v *voter) recoverGroup() (group, error) {
 	}
 	v.o.Logger.Warn("the voters begin again at the request of an operator", "epoch", state.Epoch)
 	next := latest.successor()
+	if before.Group.isZero() && v.book.look().hasOnlyCopies() {
+		// As a later generation, the copies would make their originals give up their state.
+		next = group{}.successor()
+	}
 	state.Inherited = false // the operator accepts the set
 	return next, v.found(next, survivors, state)
 }

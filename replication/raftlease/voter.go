@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -265,7 +266,10 @@ func (v *voter) cardOf(s *session) *card {
 		}
 	}
 	c.Node, c.TTL = *cmp.Or(v.node.Load(), new("")), v.o.TTL
-	c.NodeAddress = *cmp.Or(v.nodeAddress.Load(), new(""))
+	// A first leader waits for each node that a card names. That of an ignored group would wait in vain.
+	if !c.Group.isZero() || !slices.ContainsFunc(seen, sighting.isStranger) {
+		c.NodeAddress = *cmp.Or(v.nodeAddress.Load(), new(""))
+	}
 	if s == nil || s.id != c.ID || s.group != c.Group {
 		return c
 	}
