@@ -80,6 +80,9 @@ func (n *Node) call(ctx context.Context, address string, why purpose, use parts.
 			return err
 		}
 		h := hello{versions: spoken, Purpose: why, Cluster: n.o.Cluster, Name: n.o.Name, DeadAfter: n.o.DeadAfter}
+		if why == toCall { // the tool has no state
+			h.Origin, h.Epochs = n.leaseOrigin(), n.state.get().Epochs
+		}
 		if err := l.sendJSON(kindHello, h); err != nil {
 			return err
 		}

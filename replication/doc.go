@@ -88,6 +88,13 @@
 // from Linux 4.14 on for ext4, XFS, btrfs and F2FS if /sys is mounted, that evidence also holds in a new container. For
 // other file systems, such as overlayfs, ZFS and NFS, it needs Linux 6.8, and does not outlast the container.
 //
+// # Other groups
+//
+// With the voters of package raftlease, a node refuses the nodes that use another group of voters, even if their secret
+// and Options.Cluster are the same. So a group that still calls a reused address can neither fence the node there, nor
+// copy its log, nor forward calls to it. Both ends report the refusal as a fault. Static groups, and those with etcd,
+// need different secrets or names for that.
+//
 // # Copies
 //
 // A copy of a store must not disturb its original group, whose secret it usually has. So it drops the addresses that it
@@ -195,6 +202,7 @@
 //	startover.go, retention.go         what an empty node copies; which segments stay for absent slaves
 //	exchange.go, outdated.go           documents, and whether this node has those of its master
 //	faults.go, losses.go               the states that are faults if they last; the notes of lost messages
+//	strangers.go                       the callers that are of another group
 //	tombstones.go                      deletions without a record
 //	version.go, old_peer.go            the version of the protocol; nodes that are too old
 //

@@ -44,7 +44,8 @@ type hello struct {
 	End         int64   `json:"end"`
 	Epochs      epochs  `json:"epochs"`
 
-	Tail *logRange `json:"tail,omitempty"` // see Node.tail
+	Origin string    `json:"origin,omitempty"` // of its voters: see strangers.go
+	Tail   *logRange `json:"tail,omitempty"`   // see Node.tail
 
 	Wants     want          `json:"wants,omitempty"`
 	DeadAfter time.Duration `json:"deadAfter,omitempty"`

@@ -57,6 +57,10 @@ func (n *Node) serveWarmlog(l *link) error {
 		return err
 	}
 	n.faults.Observe(fault.Refusing, caller(l.conn, ""), nil)
+	if err := n.checkGroup(&them); err != nil {
+		l.caller = them.Name
+		return n.refuse(l, err)
+	}
 	if them.Purpose == toSupply {
 		return n.serveSupplier(l, &them)
 	}

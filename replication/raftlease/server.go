@@ -102,6 +102,10 @@ func (s *server) serve(plain net.Conn) {
 			_ = send(conn, responseOf(nil, refusal(core.ErrTooOld.Error()))) // the other end asks again
 			return
 		}
+		if !s.v.admits(r.From) {
+			_ = send(conn, responseOf(nil, strangerError(s.v.card().Address))) // the other end asks again
+			return
+		}
 		if r.From != nil {
 			s.v.book.announce(r.From.Address)
 		}
