@@ -13,9 +13,11 @@ import (
 
 // Security protects the replication port. A port that other machines can reach needs a Secret, TLS that verifies client
 // certificates, or TrustedNetwork. Otherwise the node does not start. A port on the loopback interface needs none of
-// them, and then serves each process of the machine.
+// them. It then serves only the account of its process, and root, as far as Linux can name the owner of a connection.
+// On macOS it serves each process of the machine.
 type Security struct {
-	// TLS encrypts the connections. The same configuration serves as server and as client. nil: no TLS.
+	// TLS encrypts the connections with certificates of the user. The same configuration serves as server and as
+	// client. All nodes need it, or none. nil: only a Secret encrypts them.
 	//
 	// It takes the place of a Secret only with RequireAndVerifyClientCert and ClientCAs, or if it requires a
 	// certificate and checks that in VerifyPeerCertificate or VerifyConnection. It does not with GetConfigForClient.
@@ -24,12 +26,17 @@ type Security struct {
 	// them every 10 s without a handshake, to report the condition [warmlog.CertificateExpiring].
 	TLS *tls.Config
 	// Secret authenticates both ends of each connection: every node of the cluster needs the same one. Use at least
-	// 16 random bytes, because an attacker can try guesses without asking the node. Without TLS, an attacker on the
-	// network path can still read and change the data. A byte order mark before the secret makes no difference.
+	// 16 random bytes, because an attacker can try guesses without asking the node. A byte order mark before the
+	// secret makes no difference.
+	//
+	// Without TLS, the secret also encrypts the connections, by TLS 1.3 with keys that the nodes make themselves. An
+	// attacker on the network path can then neither read, change nor repeat the data. Only connections with a node or
+	// a tool of release 0.8 stay in clear text.
 	Secret []byte
-	// TrustedNetwork gives up authentication: each machine that reaches the port can read the log, and replace the
-	// master. That holds even with a Secret, so that a group can get its first one without a pause: restart each node
-	// with the secret, and then each without TrustedNetwork. The requirements of TLS stay in force.
+	// TrustedNetwork gives up authentication: each machine and account that reaches the port can read the log in clear
+	// text, and replace the master. That holds even with a Secret, so that a group can get its first one without a
+	// pause: restart each node with the secret, and then each without TrustedNetwork. The requirements of TLS stay in
+	// force.
 	//
 	// RocketMQ's slaves have no credentials. So they need TrustedNetwork, except at a loopback port without a Secret.
 	TrustedNetwork bool
@@ -56,11 +63,12 @@ func (s *Security) servesRocketMQ() bool {
 //	connecting node                     listening node
 //	greeting ─────────────────────────▶
 //	                                  ◀── nonce
+//	TLS, if the nonce offers it ◀─────▶
 //	nonce, first half of a MAC ───────▶
 //	                                  ◀── second half
 //
 // The MAC covers both nonces. So a recorded half is worthless, and neither node can return the half that it has received.
-// Nodes without a secret use an empty key.
+// Nodes without a secret use an empty key. encryption.go has the step that begins TLS.
 const nonceSize = 26 // of a randomID
 
 // errSecret keeps its text, by which a connecting node recognizes the refusal.
@@ -75,9 +83,15 @@ func (n *Node) greet(l *link) (nonce []byte, err error) {
 		return nil, err
 	}
 	theirs, err := l.receiveProof(nonceSize)
+	if errors.Is(err, errRefused) {
+		return nil, err
+	}
 	if err != nil {
 		return nil, fmt.Errorf("no answer to the greeting: %w; the other node may require TLS, or be a RocketMQ "+
 			"broker, which needs Options.Protocol = RocketMQ", err)
+	}
+	if err := n.acceptOffer(l, theirs); err != nil {
+		return nil, err
 	}
 	ours := []byte(randomID())
 	first, second, err := secret.MAC(l.conn, n.o.secrets()[l.secretForm], ours, theirs)
@@ -101,11 +115,7 @@ func (n *Node) greet(l *link) (nonce []byte, err error) {
 
 // authenticate authenticates both ends for the listening node, after the greeting. It returns the nonce of this node.
 func (n *Node) authenticate(l *link) (nonce []byte, err error) {
-	ours := []byte(randomID())
-	if err := l.sendProof(ours); err != nil {
-		return nil, err
-	}
-	got, err := l.receiveProof(nonceSize + secret.HalfSize)
+	ours, got, err := n.challenge(l)
 	if err != nil {
 		return nil, err
 	}
@@ -130,8 +140,19 @@ func (l *link) sendProof(proof []byte) error {
 // receiveProof returns the content of a frame of kind kindProof, which must have the given size.
 func (l *link) receiveProof(size int) ([]byte, error) {
 	b, err := l.expect(kindProof)
-	if err == nil && len(b) != size {
-		err = fmt.Errorf("%w: a proof of %d bytes instead of %d", errWire, len(b), size)
+	// The other end has proved nothing yet. Its report could fence this node, so only the text of its refusal counts.
+	if r, ok := errors.AsType[*refusal](err); ok {
+		*r = refusal{Reason: r.Reason}
 	}
-	return slices.Clone(b), err
+	if err != nil {
+		return nil, err
+	}
+	return slices.Clone(b), checkProofSize(b, size)
+}
+
+func checkProofSize(proof []byte, size int) error {
+	if len(proof) != size {
+		return fmt.Errorf("%w: a proof of %d bytes instead of %d", errWire, len(proof), size)
+	}
+	return nil
 }

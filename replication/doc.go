@@ -193,6 +193,7 @@
 //	committer.go                       the sync of a Flushed master, for all appends that wait
 //	question.go                        how a master finds out that it was not replaced
 //	authentication.go, secret.go       the proof of the secret, with internal/node/secret
+//	encryption.go                      how a secret begins TLS
 //	evidence.go                        what the machine shows about the log: its files, its mount, failed syncs
 //	acks.go, removal.go                changes of the number of slaves; the removal of a node
 //	compare.go, corrupt.go, donor.go   the repair of corrupt records from another node
