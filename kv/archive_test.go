@@ -61,6 +61,7 @@ func TestRestoreHasTheTablesWhateverHasExpired(t *testing.T) {
 		}
 		f.has(want)
 		f.fails("quiet00003", kv.ErrNotFound)
+		f.watch(t.Context(), "", want["quiet00000"].version).ends(kv.ErrTooOld)
 		if all, err := kv.Tables(t.Context(), f.store); len(all) != 1 {
 			t.Errorf("the tables are %v: %v", all, err)
 		}

@@ -12,7 +12,19 @@
 //
 // Reads use the log of their own node. At a node with Options.Forward, changes go to the master, and a read sees all
 // changes that the same node has made. It sees those of other nodes soon, and certainly after node.Node.Sync. Without
-// that option only the master changes a table. A slave that is still copying the values makes reads wait.
+// that option only the master changes a table.
+//
+// Reads and watches wait while their node is not current, in any kind of group:
+//
+//   - after a start, until it has caught up with a master, and while it still copies the values;
+//   - at a slave that has had no master for replication.Options.DeadAfter, or whose master is not current;
+//   - at a new master, until its slaves have confirmed all that it has taken over;
+//   - at a master that may have been replaced: its lease has run out, or it has none, and the slaves that an append
+//     needs have not answered for DeadAfter. A static master that waits for no slave cannot notice that.
+//
+// If the context ends first, the error is also an [ErrStale], and has the reason. [AllowStale] reads without that wait.
+// A node that is alone never waits, and neither does a store without replication, such as a read-only one. A slave with
+// RocketMQ's protocol is not told where the log of its master ends, so it is current as soon as it follows.
 //
 // A RocketMQ broker knows no tables: its retention deletes their values.
 //

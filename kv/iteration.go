@@ -27,11 +27,11 @@ type ListOptions struct {
 // key, if a corrupt record may have had a key that the table now lacks. Any other error ends the loop.
 func (t *Table) List(ctx context.Context, o ListOptions) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
-		err := awaitOwnChanges(ctx, t.store)
 		if o.Limit < 0 {
-			err = fmt.Errorf("%w: ListOptions.Limit is %d, must not be negative", warmlog.ErrInvalid, o.Limit)
+			yield(Entry{}, fmt.Errorf("%w: ListOptions.Limit is %d, must not be negative", warmlog.ErrInvalid, o.Limit))
+			return
 		}
-		if err != nil {
+		if err := awaitCurrent(ctx, t.store, t.tables); err != nil {
 			yield(Entry{}, err)
 			return
 		}
@@ -67,18 +67,21 @@ const PresentState = Absent
 // event. So a watcher can save the last one, and go on after it at any node.
 //
 // Old changes leave the log with their segments, and the master may delete a segment as soon as it has copied the
-// present values out of it. A watch that would miss a change ends with [ErrTooOld]. So does one that begins with a
-// version from a deleted segment, and one whose table is dropped. After a restore or a forced promotion has lost
-// changes, begin with the present state: the master recognizes a lost version only until its log has passed that.
+// present values out of it. A watch ends with [ErrTooOld] if a change of its table after its version has left the log,
+// whatever the prefix of that key was, or if the table is dropped. The age of the version alone does not matter, unless
+// it precedes a restore, or the first run of a release that records in the log when tables have last changed.
+//
+// After a restore or a forced promotion has lost changes, begin with the present state: the master recognizes a lost
+// version only until its log has passed that.
 //
 // A corrupt record comes as warmlog.ErrCorrupt, and the loop goes on. Any other error ends it.
 func (t *Table) Watch(ctx context.Context, prefix string, after Version) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
-		err := awaitOwnChanges(ctx, t.store)
 		if after < 0 {
-			err = fmt.Errorf("%w: a watch cannot begin after version %d", warmlog.ErrInvalid, after)
+			yield(Event{}, fmt.Errorf("%w: a watch cannot begin after version %d", warmlog.ErrInvalid, after))
+			return
 		}
-		if err != nil {
+		if err := awaitCurrent(ctx, t.store, t.tables); err != nil {
 			yield(Event{}, err)
 			return
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
@@ -44,7 +45,22 @@ var (
 	ErrFull = keyvalue.ErrFull
 	// ErrTooOld ends a watch that cannot go on without a gap. Watch again from the present state.
 	ErrTooOld = keyvalue.ErrTooOld
+	// ErrStale comes with the error of its context if a read or a watch has waited for its node to become current. The
+	// text says why the node is not.
+	ErrStale = keyvalue.ErrStale
 )
+
+// Option changes how [Open] and [Tables] read.
+type Option uint8
+
+// AllowStale makes reads answer at once from whatever their node has, also while it has no master. A value can then be
+// of any age, and older than the node's own changes. A deleted key can be back, and one that a new slave has not copied
+// yet is absent. Only a watch still waits for those values, because it would never report them.
+const AllowStale Option = 1
+
+func readerOf(store *warmlog.Store, options []Option) keyvalue.Reader {
+	return keyvalue.Reader{Tables: parts.Of(store).Tables, AllowsStale: slices.Contains(options, AllowStale)}
+}
 
 // writer makes the changes of a table: the store, or its node, which may forward them.
 type writer interface {
@@ -61,15 +77,15 @@ type owner interface {
 // Table is a table of a store. Its methods may be called concurrently. It needs no Close, and ends with its store.
 type Table struct {
 	store  *warmlog.Store
-	tables *keyvalue.Tables
+	tables keyvalue.Reader
 	writer writer
 	topic  string
 }
 
 // Open returns the table with a name in a store, which may be read-only or that of a node. A table is empty until its
 // first change, so Open writes nothing. The name follows the rules of a topic, with at most 244 bytes.
-func Open(store *warmlog.Store, name string) (*Table, error) {
-	t := &Table{store: store, tables: parts.Of(store).Tables, writer: store, topic: consumequeue.TablePrefix + name}
+func Open(store *warmlog.Store, name string, options ...Option) (*Table, error) {
+	t := &Table{store: store, tables: readerOf(store, options), writer: store, topic: consumequeue.TablePrefix + name}
 	if name == "" || len(t.topic) > message.MaxTopic || (&message.Message{Topic: t.topic}).Validate(false) != nil {
 		const format = "%w: the name of a table must have 1 to %d bytes of UTF-8, without a slash or the byte 0: %.300q"
 		return nil, fmt.Errorf(format, warmlog.ErrInvalid, message.MaxTopic-len(consumequeue.TablePrefix), name)
@@ -80,8 +96,14 @@ func Open(store *warmlog.Store, name string) (*Table, error) {
 	return t, nil
 }
 
-// awaitOwnChanges precedes each read.
-func awaitOwnChanges(ctx context.Context, store *warmlog.Store) error {
+// awaitCurrent precedes each read. It waits until the node has caught up with a master, and with its own changes.
+func awaitCurrent(ctx context.Context, store *warmlog.Store, r keyvalue.Reader) error {
+	if r.AllowsStale {
+		return nil
+	}
+	if err := r.AwaitCurrent(ctx); err != nil {
+		return err
+	}
 	if n, isOfNode := parts.Of(store).Node.(owner); isOfNode {
 		return n.AwaitOwnChanges(ctx)
 	}
@@ -94,7 +116,7 @@ func (t *Table) Get(ctx context.Context, key string) (Entry, error) {
 	if err := keyvalue.CheckKey(len(key)); err != nil {
 		return Entry{}, err
 	}
-	if err := awaitOwnChanges(ctx, t.store); err != nil {
+	if err := awaitCurrent(ctx, t.store, t.tables); err != nil {
 		return Entry{}, err
 	}
 	return t.tables.Get(ctx, t.topic, key)
@@ -172,9 +194,10 @@ type Info = keyvalue.Info
 
 // Tables describes the tables of a store that have had a change since their last drop, sorted by name. At a master the
 // numbers include the changes that wait for their confirmation.
-func Tables(ctx context.Context, store *warmlog.Store) ([]Info, error) {
-	if err := awaitOwnChanges(ctx, store); err != nil {
+func Tables(ctx context.Context, store *warmlog.Store, options ...Option) ([]Info, error) {
+	r := readerOf(store, options)
+	if err := awaitCurrent(ctx, store, r); err != nil {
 		return nil, err
 	}
-	return parts.Of(store).Tables.Describe(ctx)
+	return r.Describe(ctx)
 }

@@ -200,3 +200,118 @@ func TestWatchReportsACorruptChangeAndGoesOn(t *testing.T) {
 	is(t, err, warmlog.ErrCorrupt)
 	w.gets(kv.KeySet, "bob", "1")
 }
+
+// caughtUp returns the last version of a watcher that has the present state.
+func (f *fixture) caughtUp() kv.Version {
+	f.t.Helper()
+	for w := f.watch(f.t.Context(), "", kv.PresentState); ; {
+		e, err, _ := w.next()
+		if must(f.t, err); e.Kind == kv.CaughtUp {
+			return e.Version
+		}
+	}
+}
+
+// passBesideOtherTables is pass while other tables change and are dropped.
+func (f *fixture) passBesideOtherTables() {
+	f.t.Helper()
+	for range 3 {
+		busy, dropped := open(f.t, f.store, "busy"), open(f.t, f.store, "dropped")
+		f.put(busy.SetMessage("k", nil, kv.Any), busy.DeleteMessage("k", kv.Any), dropped.SetMessage("k", nil, kv.Any))
+		must(f.t, dropped.Drop(f.t.Context()))
+		f.pass()
+		f.reopen()
+	}
+}
+
+// tablePasts are what a table can have been through.
+var tablePasts = map[string]func(*fixture){
+	"never changed": func(*fixture) {},
+	"set":           func(f *fixture) { f.set("ann", "1") },
+	"emptied": func(f *fixture) {
+		f.set("bob", "1")
+		must(f.t, f.Delete(f.t.Context(), "bob"))
+	},
+	"dropped": func(f *fixture) {
+		f.set("bob", "1")
+		must(f.t, f.Drop(f.t.Context()))
+	},
+}
+
+func TestWatchResumesExactlyIfItHasMissedNothing(t *testing.T) {
+	t.Parallel()
+	storetest.Each(t, tablePasts, func(t *testing.T, past func(*fixture)) {
+		f := newFixture(t, warmlog.Options{Retention: warmlog.Retention{MaxBytes: 2 * segment}})
+		f.fill(1)
+		before := f.caughtUp()
+		f.pass()
+		f.watch(t.Context(), "", before).gets(kv.CaughtUp, "", "") // the store has no table yet
+		_, end := f.store.Bounds()
+		past(f)
+		_, newEnd := f.store.Bounds()
+		after := f.caughtUp()
+		f.passBesideOtherTables()
+		f.set("cy", "next")
+		readOnly := &fixture{t: t, Table: open(t, storetest.Open(t, f.dir, warmlog.Options{}), name)}
+		for _, at := range []*fixture{f, readOnly} {
+			w := at.watch(t.Context(), "", after)
+			w.gets(kv.KeySet, "cy", "next")
+			w.gets(kv.CaughtUp, "", "")
+			if w = at.watch(t.Context(), "", before); newEnd > end {
+				w.ends(kv.ErrTooOld)
+			} else {
+				w.gets(kv.KeySet, "cy", "next")
+			}
+		}
+	})
+}
+
+// The keep point runs ahead of the beginning of the log, so the last change below the one is not that below the other.
+func TestWatchResumesWhereverTheLogBegins(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, warmlog.Options{Retention: warmlog.Retention{MaxBytes: 5 * segment}})
+	var versions []kv.Version
+	for round := range 12 {
+		versions = append(versions, f.set("ann", fmt.Sprint(round)))
+		f.fill(1 + round%2)
+		if round%3 != 0 {
+			f.retain()
+		}
+		for i, after := range versions[:round] {
+			if w := f.watch(t.Context(), "", after); int64(versions[i+1]) <= f.logMin() {
+				w.ends(kv.ErrTooOld)
+			} else {
+				w.gets(kv.KeySet, "ann", fmt.Sprint(i+1))
+			}
+		}
+	}
+}
+
+func TestSlowWatcherMissesNothingButCopies(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, warmlog.Options{Retention: warmlog.Retention{MaxBytes: 2 * segment}})
+	w := f.watch(t.Context(), "a", f.set("ann", "1"))
+	f.set("bob", "of another prefix")
+	w.gets(kv.CaughtUp, "", "")
+	f.pass()
+	f.pass()
+	f.set("ann", "2")
+	w.gets(kv.KeySet, "ann", "2")
+}
+
+func TestWatchSkipsNoDropAmongMoreTablesThanASummaryHolds(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, warmlog.Options{Retention: warmlog.Retention{MaxBytes: 2 * segment}})
+	quiet := &fixture{t: t, Table: open(t, f.store, "quiet")}
+	quietVersion, version := quiet.set("ann", "1"), f.set("ann", "1")
+	must(t, f.Drop(t.Context()))
+	for i := range 150 {
+		other := open(t, f.store, fmt.Sprint(i))
+		f.put(other.SetMessage("k", nil, kv.Any))
+		must(t, other.Drop(t.Context()))
+	}
+	f.pass()
+	f.pass()
+	f.watch(t.Context(), "", version).ends(kv.ErrTooOld)
+	quiet.watch(t.Context(), "", quietVersion).gets(kv.CaughtUp, "", "")
+}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -47,16 +48,15 @@ type table struct {
 	IsExposed   bool `json:",omitempty"`
 }
 
-// describeTables is kv.Tables without its wait for the changes that this node has forwarded, because the page must also
-// work without a master. In a store without tables it costs one lookup.
+// describeTables waits for no master, because the page must also work without one. In a store without tables it costs
+// one lookup.
 func (c *collector) describeTables(ctx context.Context) ([]kv.Info, error) {
-	tables := parts.Of(c.store).Tables
-	if !tables.IsUsed() {
+	if !parts.Of(c.store).Tables.IsUsed() {
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, countTimeout)
 	defer cancel()
-	return tables.Describe(ctx)
+	return kv.Tables(ctx, c.store, kv.AllowStale)
 }
 
 // tables sends the totals of the tables, if there are any.
@@ -78,6 +78,10 @@ func (h *handler) addTables(ctx context.Context, s *status, wanted selection) {
 	if err != nil {
 		s.Problems = append(s.Problems, "the tables are unknown: "+err.Error())
 	}
+	// A node with a new disk knows no table yet, but the program may have named some.
+	if stale := h.whyStale(ctx); stale != "" && len(all)+len(h.exposed) > 0 {
+		s.Problems = append(s.Problems, stale)
+	}
 	if len(all) == 0 {
 		return
 	}
@@ -90,6 +94,14 @@ func (h *handler) addTables(ctx context.Context, s *status, wanted selection) {
 	}
 }
 
+// whyStale returns why the tables may be out of date, or "".
+func (h *handler) whyStale(ctx context.Context) string {
+	if err := parts.Of(h.store).Tables.Stale(ctx); err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
 // keyList is a page of the keys of a table.
 type keyList struct {
 	Rows []entry
@@ -97,6 +109,8 @@ type keyList struct {
 	Next string `json:",omitempty"`
 	// MayLackKeys is set on the last page if a corrupt record may have had a key that the table now lacks.
 	MayLackKeys bool `json:",omitempty"`
+	// Stale is why the keys may be out of date.
+	Stale string `json:",omitempty"`
 }
 
 // entry is a kv.Entry for the page. Its key and value are escaped.
@@ -143,11 +157,15 @@ func (h *handler) listKeys(ctx context.Context, q operate.KeyQuery) (*keyList, e
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
+	stale := h.whyStale(ctx)
 	page, err := q.Read(ctx, h.store)
+	if err != nil && stale != "" {
+		return nil, fmt.Errorf("%w; %s", err, stale)
+	}
 	if err != nil {
 		return nil, err
 	}
-	list := &keyList{Rows: []entry{}, MayLackKeys: page.Hole != nil}
+	list := &keyList{Rows: []entry{}, MayLackKeys: page.Hole != nil, Stale: stale}
 	for _, e := range page.Entries {
 		shown := e.Value[:min(len(e.Value), maxShownValue)]
 		list.Rows = append(list.Rows, entry{

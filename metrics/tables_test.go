@@ -49,6 +49,7 @@ type keysOfPage struct {
 	Rows        []keyRow
 	Next        string
 	MayLackKeys bool
+	Stale       string
 }
 
 func keysOf(t *testing.T, page http.Handler, query string) (keys keysOfPage) {
@@ -102,6 +103,29 @@ func TestEachNodeListsTablesApartFromTopics(t *testing.T) {
 				t.Errorf("the topics are %+v", topics)
 			}
 			expect(t, h, map[string]float64{"table_keys": 3, "table_size_bytes": float64(small + large)})
+		}
+	})
+}
+
+func TestPageOfASlaveWithoutAMasterSaysThatItsTablesAreOld(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		master, slave := openPair(t)
+		waitfor.Call(t, "the slave", master.Replication().WaitForSlaves)
+		setKey(t, master.Store(), "sessions", "ann", "online")
+		h := metrics.Handler(slave.Store(), slave.Node, metrics.ExposeTables("sessions"))
+		status := func() string {
+			_, text := get(h, "/status.json")
+			return text
+		}
+		waitfor.Text(t, "the table", `"Name":"sessions"`, status)
+		if keys := keysOf(t, h, "table=sessions"); keys.Stale != "" || strings.Contains(status(), kv.ErrStale.Error()) {
+			t.Errorf("a current slave has %+v and %s", keys, status())
+		}
+		storetest.Must(t, master.Close())
+		waitfor.Text(t, "the problem", kv.ErrStale.Error(), status)
+		keys := keysOf(t, h, "table=sessions")
+		if len(keys.Rows) != 1 || !strings.Contains(keys.Stale, "without a master") {
+			t.Errorf("the keys are %+v", keys)
 		}
 	})
 }

@@ -34,13 +34,17 @@ func (c *ownChanges) note(placed places, err error) {
 	if errors.Is(err, warmlog.ErrConflict) {
 		c.raise(unknownEnd)
 	}
-	var end int64
-	for _, at := range placed {
-		end = max(end, at.PhysicalOffset+int64(at.Size))
-	}
-	if end > 0 {
+	if end := placed.end(); end > 0 {
 		c.raise(end)
 	}
+}
+
+// end returns the physical offset after the last record, or 0.
+func (p places) end() (end int64) {
+	for _, at := range p {
+		end = max(end, at.PhysicalOffset+int64(at.Size))
+	}
+	return end
 }
 
 func (c *ownChanges) raise(end int64) {
@@ -60,10 +64,7 @@ func (c *ownChanges) raise(end int64) {
 func (f forStore) AwaitOwnChanges(ctx context.Context) error {
 	n := f.node
 	end := n.changes.end.Load()
-	visible := parts.Of(n.store).Log.Max()
-	// A node with an empty disk would otherwise show empty tables until its master has welcomed it.
-	isNew := visible == 0 && n.calls.Forwards && !n.replication.IsMaster()
-	if !isNew && (end == nil || *end <= visible) {
+	if end == nil || *end <= parts.Of(n.store).Log.Max() {
 		return nil
 	}
 	if err := n.Sync(ctx); err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/warmlog/warmlog/internal/files/archived"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/remote"
+	"github.com/warmlog/warmlog/internal/store/keyvalue"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/message"
 )
@@ -31,7 +32,7 @@ func (r *Restored) restoreValues(ctx context.Context, s *warmlog.Store, c *archi
 			return fmt.Errorf("the values in %s: %w", name.Topic, err)
 		}
 	}
-	all, err := tables.Describe(ctx)
+	all, err := keyvalue.Reader{Tables: tables, AllowsStale: true}.Describe(ctx)
 	for _, t := range all {
 		r.Keys += t.Keys
 	}

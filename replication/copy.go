@@ -45,6 +45,7 @@ type copier struct {
 
 	shown     int64 // the last high watermark of the other node, or 0
 	isShowDue bool  // the store has not got it yet
+	renewal   renewal
 
 	placed   atomic.Bool   // the other node has said where the log continues
 	from     int64         // there; written before placed
@@ -192,7 +193,8 @@ func (c *copier) receiveWelcome(ctx context.Context, b []byte) error {
 		c.complete, c.result.Contained = true, true // the other log is a part of this one, whatever its epochs are
 		return nil
 	}
-	c.isWelcomed = true
+	c.isWelcomed, c.renewal.end = true, w.End
+	c.n.currency.set(0) // the welcome may truncate the log
 	return c.welcomed(ctx, &w)
 }
 
@@ -208,6 +210,7 @@ func (c *copier) records(ctx context.Context, b []byte) error {
 		}
 		c.clock.Store(h.clock)
 		c.link.peer.written.Store(h.visible)
+		defer c.renewCurrency(h.clock)
 	}
 	// Appends wait for the acknowledgement, so it goes ahead of a high watermark that only shows earlier records. That
 	// saves a lone writer about 5 % of its time. The first one and a lower one must hide these records, and come first.

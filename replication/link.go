@@ -160,10 +160,15 @@ func (l *link) sendHeartbeats(ctx context.Context, heartbeat func() []byte) {
 		case <-ctx.Done():
 			return
 		}
-		l.writing.lock()                 // first, so that a heartbeat is never older than the frame before it
-		_, _ = l.conn.Write(heartbeat()) // the receiving goroutine gets the same error
-		l.writing.unlock()
+		l.beat(heartbeat)
 	}
+}
+
+// beat sends one heartbeat.
+func (l *link) beat(heartbeat func() []byte) {
+	l.writing.lock() // first, so that a heartbeat is never older than the frame before it
+	defer l.writing.unlock()
+	_, _ = l.conn.Write(heartbeat()) // the receiving goroutine gets the same error
 }
 
 // beatWithin makes the heartbeats often enough for another node that needs one within a time; 0: it has not said.
@@ -191,11 +196,22 @@ func (l *link) awaitedFrame(off int64) []byte {
 // questionFrame returns a frame that a slave answers with a heartbeat: see question.go.
 func questionFrame() []byte { return seal(make([]byte, headSize+1), kindWait) }
 
+// currencyFrame returns a frame that tells a slave whether its master is current. Its last byte is 1 if it is not.
+func currencyFrame(isStale bool) []byte {
+	b := make([]byte, headSize+2)
+	if isStale {
+		b[headSize+1] = 1
+	}
+	return seal(b, kindWait)
+}
+
 // receiveWait handles the content of such frames.
 func (l *link) receiveWait(b []byte) {
 	switch len(b) {
 	case 1:
 		signal(l.hurry)
+	case 2:
+		l.peer.isMasterStale.Store(b[1] != 0)
 	case 8:
 		l.beatWithin(time.Duration(binary.BigEndian.Uint64(b)))
 	case 16:

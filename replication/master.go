@@ -107,6 +107,7 @@ func (m *master) serve(continues bool) {
 	if continues {
 		m.rocketEnd.Store(never)
 	}
+	m.n.currency.set(0)
 	m.serves.Store(true)
 	m.n.changed.Changed()
 }
@@ -147,6 +148,7 @@ func (m *master) openLog(ctx context.Context) error {
 func (m *master) close() {
 	m.serves.Store(false)
 	m.open.Store(false)
+	m.limitCurrency()
 	ws := m.waiters.Load()
 	ws.lastHistory.CompareAndSwap(nil, new(m.n.newestEpochs()))
 	ws.close()
@@ -321,6 +323,7 @@ func (m *master) count() {
 	if m.waitsForSlaves() && m.open.Load() {
 		m.show()
 	}
+	m.renewCurrency()
 }
 
 // show moves the high watermark to the end of the confirmed records, and releases their appends.

@@ -43,6 +43,7 @@ type Node struct {
 	ended     causes // of accepted connections
 	offers    offers
 	documents documents
+	currency  currency
 	repairs   *repairs
 	callees   atomic.Pointer[parts.Callees] // nil: the port takes no calls
 
@@ -140,6 +141,7 @@ func start(store *warmlog.Store, o Options) (*Node, error) {
 	n.done.Go(n.watchFaults)
 	n.done.Go(n.seekFormerMaster)
 	n.log.Replication = part{n}
+	n.log.Tables.SetNode(part{n})
 	if n.listener != nil {
 		n.done.Go(n.accept)
 	}
@@ -232,6 +234,7 @@ func (n *Node) shutDown() error {
 	n.faults.Close()
 	n.stop()
 	n.changed.Changed()
+	n.currency.gained.Changed()
 	var err error
 	if n.listener != nil {
 		if err = n.listener.Close(); errors.Is(err, net.ErrClosed) {

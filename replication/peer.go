@@ -42,6 +42,8 @@ type peer struct {
 	placed atomic.Bool // a master has said where the log continues
 	gone   atomic.Bool // the connection has ended
 	silent atomic.Bool // a master has not answered the greeting yet
+	// isMasterStale is what the master of this connection has told its slave last: see currency.go.
+	isMasterStale atomic.Bool
 
 	joined atomic.Pointer[joining] // of a master; nil until this node follows it by this package's protocol
 	// insteadOf is the last connection with the known master, if this one only asks another node. It can be nil.

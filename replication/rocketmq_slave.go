@@ -79,6 +79,9 @@ func (n *Node) followRocketMQ(ctx context.Context, l *link) error {
 		l.peer.setState(state)
 		received := s.receive(ctx)
 		err = errors.Join(n.appendRocketMQ(ctx, s), received, n.log.Ends().Failed)
+		if err == nil { // the protocol does not tell where the log of the master ends
+			n.currency.set(clock() + int64(l.dead))
+		}
 	}
 	return err
 }

@@ -15,12 +15,14 @@ func (s *server) heartbeat() []byte {
 		return s.link.waitFrame()
 	}
 	asked, ends := s.n.master.asked.Load(), s.n.log.Ends() // before the time of the frame
-	return s.withQuestion(s.n.heartbeat(ends.Written, ends), asked)
+	return s.withQuestion(s.withCurrency(s.n.heartbeat(ends.Written, ends)), asked)
 }
 
 // stream sends new records, deletions and the high watermark. All records that are written when it begins to send are
 // one group, which the slave acknowledges together. The high watermark travels with them, or alone if there are none.
 func (s *server) stream(ctx context.Context, from int64) error {
+	// Before the first record, so that neither node needs a later heartbeat to find out whether it is current.
+	s.link.beat(func() []byte { return append(s.heartbeat(), questionFrame()...) })
 	s.donor.start(ctx)
 	s.awaitRepairs(ctx)
 	f := s.newFeed(from)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,7 +15,9 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/kinds"
+	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/node/operate"
+	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/kv"
 	"github.com/warmlog/warmlog/message"
 )
@@ -27,7 +30,8 @@ func (a *app) tables() *cobra.Command {
 		Long: `tables lists the tables of a store, each with its number of keys and the bytes of their
 records. With a TABLE it prints the keys in the order of their bytes, with their versions and
 values. It changes nothing, and also reads the directory of a running node. With --node it
-reads the log of that node, so a slave can lack the latest changes.
+reads the log of that node, so a slave can lack the latest changes. It waits for no master,
+and a note on standard error says if the tables may be out of date.
 
 A long list is read in parts of up to 1,000 keys, and the table can change between them. A
 node has --timeout for each part. If --limit ends the list early, a note says so on standard
@@ -58,10 +62,11 @@ unknown table, and for a --key without a value.`,
 			if changed(nodeFlag) {
 				return f.target.useNode(cmd, func(c *nodeClient) error {
 					a.noteSlave(c)
-					return a.runTables(c, query)
+					return a.runTables(&nodeTables{app: a, client: c}, query)
 				})
 			}
 			return a.read(cmd.Context(), args[0], warmlog.Options{}, func(store *warmlog.Store) error {
+				a.noteReplica(store)
 				return a.runTables(storeTables{cmd.Context(), store}, query)
 			})
 		},
@@ -137,20 +142,43 @@ func parseKey(flag, text string) ([]byte, error) {
 	return []byte(text), nil
 }
 
-// tableSource is a *nodeClient or a storeTables.
+// tableSource is a *nodeTables or a storeTables.
 type tableSource interface {
 	listTables() ([]kv.Info, error)
 	readKeys(operate.KeyQuery) (operate.KeyPage, error)
 }
 
-func (c *nodeClient) listTables() ([]kv.Info, error) {
-	answer, err := c.ask(operate.Request{Op: operate.ListTables})
+// nodeTables reads the tables of a running node.
+type nodeTables struct {
+	app     *app
+	client  *nodeClient
+	isNoted bool // that the tables may be out of date
+}
+
+func (n *nodeTables) ask(r operate.Request) (*operate.Answer, error) {
+	answer, err := n.client.ask(r)
+	if answer.Stale != "" && !n.isNoted {
+		n.isNoted = true
+		n.app.note(answer.Stale)
+	}
+	return answer, err
+}
+
+func (n *nodeTables) listTables() ([]kv.Info, error) {
+	answer, err := n.ask(operate.Request{Op: operate.ListTables})
 	return answer.Tables, err
 }
 
-func (c *nodeClient) readKeys(q operate.KeyQuery) (operate.KeyPage, error) {
-	answer, err := c.ask(operate.Request{Op: operate.ReadKeys, Keys: q})
+func (n *nodeTables) readKeys(q operate.KeyQuery) (operate.KeyPage, error) {
+	answer, err := n.ask(operate.Request{Op: operate.ReadKeys, Keys: q})
 	return answer.Keys, err
+}
+
+// noteReplica remarks that a directory is that of a node among others. Its files do not tell how old they are.
+func (a *app) noteReplica(store *warmlog.Store) {
+	if limit, err := layout.ReadVisible(parts.Of(store).Paths); err == nil && limit != math.MaxInt64 {
+		a.note("the tables in this directory may be out of date, because it belongs to one node of a group")
+	}
 }
 
 // storeTables reads the tables of a directory for the duration of a command.

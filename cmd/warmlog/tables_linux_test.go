@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -14,9 +15,11 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/archive"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
+	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
 	"github.com/warmlog/warmlog/kv"
 	"github.com/warmlog/warmlog/message"
+	"github.com/warmlog/warmlog/node"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -189,6 +192,30 @@ func TestTablesNamesTheCauseOfAnEmptyResult(t *testing.T) {
 			t.Errorf("the keys are %q", keys)
 		}
 	})
+}
+
+func TestTablesSaysThatANodeWithoutAMasterIsOutOfDate(t *testing.T) {
+	t.Parallel()
+	master := embedStatic(t, "a", replication.Options{Acks: 1, AckTimeout: waitfor.Limit})
+	slave := embedStatic(t, "b", replication.Options{Master: replication.At(master.address)})
+	waitfor.Call(t, "the slave", master.Replication().WaitForSlaves)
+	setAll(t, master.Store(), "sessions", map[string]string{"ann": "online"})
+	waitfor.AtLeast(t, "the copy", master.Store().Stats().Visible, func() int64 { return slave.Store().Stats().Visible })
+	storetest.Must(t, errors.Join(master.Close(), slave.Close()))
+	o := smallNode()
+	o.ClientAddress, o.Replication = "b", replication.Options{Master: replication.At(master.address)}
+	o.Replication.Listen = testport.Address(t)
+	restarted, err := node.Open(t.Context(), slave.Store().Dir(), o)
+	storetest.Must(t, err)
+	defer func() { storetest.Must(t, restarted.Close()) }()
+	for _, place := range [][]string{{"--node", o.Replication.Listen, patient}, {slave.Store().Dir()}} {
+		for args, want := range map[string]string{"": "sessions", "sessions": "online", "sessions --key bob": ""} {
+			out, errOut, _ := tool(t, tablesAt{t, place}.args(strings.Fields(args)...)...)
+			if !strings.Contains(out, want) || strings.Count(errOut, "may be out of date") != 1 {
+				t.Errorf("%v %s: %s%s", place, args, out, errOut)
+			}
+		}
+	}
 }
 
 func TestTablesRefusesMisuse(t *testing.T) {

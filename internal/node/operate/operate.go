@@ -94,6 +94,8 @@ type Answer struct {
 	Letters   []workqueue.DeadLetter `json:"letters,omitempty"` // the next ones; none at the end of the list
 	Tables    []kv.Info              `json:"tables,omitempty"`
 	Keys      KeyPage                `json:"keys,omitzero"`
+	// Stale is why the tables of the node may be out of date. It also comes with an error.
+	Stale string `json:"stale,omitempty"`
 }
 
 // Topic is a node.Topic without its metadata.

@@ -66,10 +66,10 @@ func corruptionIn(err error) *Corruption {
 	return &Corruption{c.File, c.Offset, message.KindName(c), c.Err.Error()}
 }
 
-// Read answers a query from the log of a store. A node calls it for the tool, and the tool for a directory. The error
-// is [ErrUnknownTable], kv.ErrNotFound for a single key, or another one of package kv.
+// Read answers a query from the log of a store, however old that is. A node calls it for the tool, and the tool for a
+// directory. The error is [ErrUnknownTable], kv.ErrNotFound for a single key, or another one of package kv.
 func (q KeyQuery) Read(ctx context.Context, store *warmlog.Store) (page KeyPage, err error) {
-	table, err := kv.Open(store, q.Table)
+	table, err := kv.Open(store, q.Table, kv.AllowStale)
 	if err != nil {
 		return page, err
 	}
@@ -82,7 +82,7 @@ func (q KeyQuery) Read(ctx context.Context, store *warmlog.Store) (page KeyPage,
 		return page, err
 	}
 	// For package kv an unknown table is an empty one. An operator has more likely mistyped its name.
-	known, err := kv.Tables(ctx, store)
+	known, err := kv.Tables(ctx, store, kv.AllowStale)
 	switch {
 	case err != nil:
 	case !slices.ContainsFunc(known, func(t kv.Info) bool { return t.Name == q.Table }):

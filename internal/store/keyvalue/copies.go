@@ -102,6 +102,8 @@ type round struct {
 	due    []original       // in the order of the log
 	rest   int64            // physical offset of the first record that stays
 	given  map[Version]bool // the corrupt records that no node can repair
+	// summary precedes the first mark of the round, and is nil afterwards.
+	summary *message.Message
 }
 
 // original is a record to copy.
@@ -131,8 +133,8 @@ func (r *round) run(ctx context.Context, below int64, p Patience) error {
 	return nil
 }
 
-// collect finds the live records below a physical offset.
-func (r *round) collect(ctx context.Context, below int64) error {
+// collect finds the live records below a physical offset, and summarizes the changes.
+func (r *round) collect(ctx context.Context, below int64) (err error) {
 	d := r.all.options.Dispatcher
 	d.CatchUp()
 	// The next mark must not lie below an earlier one, whose segments may be gone by the time that it is read.
@@ -140,7 +142,8 @@ func (r *round) collect(ctx context.Context, below int64) error {
 		return cmp.Or(err, ErrUnconfirmed)
 	}
 	r.rest = d.Offset() // the indexes will have all records below it
-	for _, t := range r.all.discover() {
+	end, tables := r.rest, r.all.discover()
+	for _, t := range tables {
 		x, of, err := t.snapshot(ctx)
 		if err != nil {
 			return err
@@ -163,7 +166,8 @@ func (r *round) collect(ctx context.Context, below int64) error {
 	slices.SortFunc(r.due, func(a, b original) int {
 		return cmp.Or(cmp.Compare(a.physical, b.physical), cmp.Compare(a.tag, b.tag))
 	})
-	return nil
+	r.summary, err = r.all.summarize(ctx, tables, end)
+	return err
 }
 
 // copyBatch appends the copies of the next records, with the mark that passes them.
@@ -185,10 +189,14 @@ func (r *round) copyBatch(ctx context.Context) error {
 	if len(r.due) > 0 {
 		keepPoint = min(keepPoint, r.due[0].physical)
 	}
+	marks := []*message.Message{markOf(keepPoint)}
+	if r.summary != nil {
+		marks, r.summary = slices.Insert(marks, 0, r.summary), nil
+	}
 	for {
 		batch, err := stillLive(originals, copies)
 		if err == nil {
-			err = r.all.options.Host.Append(ctx, r.origin, r.term, append(batch, markOf(keepPoint))...)
+			err = r.all.options.Host.Append(ctx, r.origin, r.term, append(batch, marks...)...)
 		}
 		if !errors.Is(err, errOvertaken) { // else the next attempt has fewer copies
 			return err

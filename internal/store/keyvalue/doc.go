@@ -13,7 +13,12 @@
 // A value must outlast its segment. So the log has marks, each with a keep point: all live values of all tables lie
 // at or above that physical offset (marks.go). Retention deletes nothing from the newest keep point on, and a replay
 // begins there. The master raises the keep point by appending the values below it again, with their versions
-// (copies.go). A slave or a tool thus needs only the newest mark to keep the tables.
+// (copies.go). A slave or a tool thus needs only the newest mark to keep the tables. A summary before the mark tells a
+// watcher whether a change has left the log (summary.go).
+//
+// # Old state
+//
+// The replication of a store decides whether its log is current, and reads wait for that (currency.go).
 //
 // # Corruption
 //

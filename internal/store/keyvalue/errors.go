@@ -13,6 +13,7 @@ var (
 	ErrNotFound = errors.New("key not found")
 	ErrFull     = errors.New("the tables have reached their limit")
 	ErrTooOld   = errors.New("the log no longer has all changes since that version")
+	ErrStale    = errors.New("the tables of this node may be out of date")
 )
 
 var (

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/generation"
 )
@@ -77,6 +78,8 @@ type index struct {
 	cursor
 	from int64 // the keep point at which the replay has begun
 	end  int64 // physical offset after the last record
+	// changes has the version of the last change in each segment, for a [summary]. A corrupt record counts as one.
+	changes []Version
 
 	// defects has the queue offsets of the records that the replay has found corrupt, by their physical offsets.
 	defects map[int64]int64
@@ -182,6 +185,23 @@ func (x *index) apply(keys slots, u *update) (former slot) {
 		former, _ = keys.Set(u.key, u.slot)
 	}
 	return former
+}
+
+// noteChanges adds updates to the changes, and forgets those that have left a log.
+func (x *index) noteChanges(updates []update, log *commitlog.Log) {
+	size := log.SegmentSize()
+	for i := range updates {
+		switch u, last := &updates[i], len(x.changes)-1; {
+		case u.version.position() != u.physical: // a copy
+		case last >= 0 && x.changes[last].position()/size == u.physical/size:
+			x.changes[last] = u.version
+		default:
+			x.changes = append(x.changes, u.version)
+		}
+	}
+	for len(x.changes) > 0 && x.changes[0].position() < log.Min() {
+		x.changes = x.changes[1:]
+	}
 }
 
 func (x *index) addHole(t tag, s slot) {

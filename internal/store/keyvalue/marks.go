@@ -13,6 +13,7 @@ import (
 
 // A mark is a record in work.TableQueue, whose body is a keep point in 8 big-endian bytes. The first mark precedes the
 // first record of any table. A keep point never lies above its own mark, so retention keeps the newest mark, too.
+// The longer records in that queue are summaries, each of which is followed by a mark in the same batch.
 const markBytes = 8
 
 // maxMarkSearch is the number of marks among which an intact one is searched.
@@ -21,6 +22,17 @@ const maxMarkSearch = 64
 func markOf(keepPoint int64) *message.Message {
 	body := binary.BigEndian.AppendUint64(nil, uint64(keepPoint))
 	return &message.Message{Topic: work.JournalTopic, QueueID: work.TableQueue, Body: body}
+}
+
+// firstMark returns the mark that precedes all tables. In a restored store they have had changes before it.
+func (all *Tables) firstMark(end int64) *message.Message {
+	all.writing.Lock()
+	defer all.writing.Unlock()
+	m := markOf(end)
+	if !all.isRestoring {
+		m.Flag = flagFirst
+	}
+	return m
 }
 
 func (all *Tables) marks() *consumequeue.Queue {

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/store/record"
 	"github.com/warmlog/warmlog/message"
 )
@@ -24,23 +23,25 @@ type Entry struct {
 // copyPoll is the time between two looks at a slave that still copies the values.
 const copyPoll = 10 * time.Millisecond
 
-// current returns a table whose index has the visible log, or nil if the table has no record.
+// current returns a table whose index has the visible log, or nil if the table has no record. isWhole is false only
+// with AllowsStale, in place of the following waits.
 //
 // A slave that begins its copy in the middle of the log first knows no table at all, and then lacks values until it has
 // reached their copies. current waits for that, because a missing key would look like a deleted one. It also waits at a
 // master whose last copies are hidden since a power cut, because their keys would look lost.
-func (all *Tables) current(ctx context.Context, topic string) (*table, error) {
-	host := all.options.Host
+func (r Reader) current(ctx context.Context, topic string) (_ *table, isWhole bool, _ error) {
+	all, host := r.Tables, r.options.Host
 	for {
 		if err := host.Refresh(ctx); err != nil {
-			return nil, err
+			return nil, false, err
 		}
+		var t *table
 		if isEmpty(all.queueOf(topic)) {
 			if !all.mayLackTables(ctx) && isEmpty(all.queueOf(topic)) { // again: the slave may just have got it
-				return nil, nil
+				return nil, true, nil
 			}
 		} else {
-			t := all.ensure(topic)
+			t = all.ensure(topic)
 			awaitsMark := false
 			if !t.isSettled() && !all.options.ReadOnly {
 				awaitsMark, _ = all.awaitsMark(ctx) // before the index, which also reports the error
@@ -50,11 +51,14 @@ func (all *Tables) current(ctx context.Context, topic string) (*table, error) {
 				continue
 			}
 			if err != nil || t.isSettled() || !awaitsMark && !host.IsCopying() {
-				return t, err
+				return t, true, err
 			}
 		}
-		if !wake.Pause(ctx, copyPoll) {
-			return nil, fmt.Errorf("wait until this node has all values of table %q: %w", nameOf(topic), ctx.Err())
+		if r.AllowsStale {
+			return t, false, nil
+		}
+		if err := pauseForCopy(ctx); err != nil {
+			return nil, false, fmt.Errorf("read table %q: %w", nameOf(topic), err)
 		}
 	}
 }
@@ -86,14 +90,18 @@ func (t *table) snapshot(ctx context.Context) (copied, of *index, _ error) {
 }
 
 // snapshot returns the state of a table at one moment, with all or none of the changes of each batch.
-func (all *Tables) snapshot(ctx context.Context, topic string) (x *index, _ error) {
+func (r Reader) snapshot(ctx context.Context, topic string) (x *index, _ error) {
 	for {
-		t, err := all.current(ctx, topic)
+		t, isWhole, err := r.current(ctx, topic)
 		if t == nil || err != nil {
 			return newIndex(), err
 		}
 		x, _, err = t.snapshot(ctx)
-		hasStartedOver := err == nil && !x.isSettled() && all.options.Host.IsCopying()
+		if err == nil && !isWhole { // the values that are still to come are not lost
+			delete(x.holes, anyTag)
+			return x, nil
+		}
+		hasStartedOver := err == nil && !x.isSettled() && r.options.Host.IsCopying()
 		if !errors.Is(err, errOutdated) && !hasStartedOver {
 			return x, err
 		}
@@ -101,10 +109,10 @@ func (all *Tables) snapshot(ctx context.Context, topic string) (x *index, _ erro
 }
 
 // Get is kv.Table.Get.
-func (all *Tables) Get(ctx context.Context, topic, key string) (Entry, error) {
+func (r Reader) Get(ctx context.Context, topic, key string) (Entry, error) {
 	var failed slot
 	for failures := 0; ; {
-		t, err := all.current(ctx, topic)
+		t, isWhole, err := r.current(ctx, topic)
 		if err != nil {
 			return Entry{Key: key}, err
 		}
@@ -112,8 +120,11 @@ func (all *Tables) Get(ctx context.Context, topic, key string) (Entry, error) {
 			return Entry{Key: key}, ErrNotFound
 		}
 		s, isSettled := t.confirmed(key)
-		if !isSettled && all.options.Host.IsCopying() { // the slave has started over since
+		if isWhole && !isSettled && r.options.Host.IsCopying() { // the slave has started over since
 			continue
+		}
+		if !isWhole && s.state == lost && s.physical < r.log.Min() { // its value may be still to come
+			s = slot{}
 		}
 		e, err := t.read(ctx, key, s)
 		if !errors.Is(err, errOutdated) && !record.HasLeft(err) {
@@ -195,14 +206,14 @@ func (t *table) awaitRepair(ctx context.Context, version Version) error {
 }
 
 // readLatest is table.read for the slot of a snapshot. If its record is gone, it returns the present entry of the key.
-func (all *Tables) readLatest(ctx context.Context, topic, key string, s slot) (Entry, error) {
+func (r Reader) readLatest(ctx context.Context, topic, key string, s slot) (Entry, error) {
 	if s.state == present {
-		c, err := all.readChange(ctx, topic, key, s, !all.options.DropBehind)
+		c, err := r.readChange(ctx, topic, key, s, !r.options.DropBehind)
 		if err == nil {
 			return Entry{key, c.value, s.version}, nil
 		}
 	}
-	return all.Get(ctx, topic, key)
+	return r.Get(ctx, topic, key)
 }
 
 // withPrefix yields the keys with a value that begin with a prefix, and follow another key.
@@ -219,9 +230,9 @@ func (x *index) withPrefix(prefix, after string) iter.Seq2[string, slot] {
 }
 
 // List is kv.Table.List, without its limit.
-func (all *Tables) List(ctx context.Context, topic, prefix, after string) iter.Seq2[Entry, error] {
+func (r Reader) List(ctx context.Context, topic, prefix, after string) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
-		x, err := all.snapshot(ctx, topic)
+		x, err := r.snapshot(ctx, topic)
 		if err != nil {
 			yield(Entry{}, err)
 			return
@@ -231,12 +242,12 @@ func (all *Tables) List(ctx context.Context, topic, prefix, after string) iter.S
 				yield(Entry{}, err)
 				return
 			}
-			e, err := all.readLatest(ctx, topic, key, s)
+			e, err := r.readLatest(ctx, topic, key, s)
 			if !errors.Is(err, ErrNotFound) && (!yield(e, err) || isFatal(err)) {
 				return
 			}
 		}
-		if err := all.checkComplete(topic, x); err != nil {
+		if err := r.checkComplete(topic, x); err != nil {
 			yield(Entry{}, err)
 		}
 	}

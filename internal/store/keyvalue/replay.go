@@ -132,6 +132,7 @@ func (t *table) load(ctx context.Context, holes map[tag]slot) (*index, error) {
 		for i := range updates {
 			x.apply(latest, &updates[i])
 		}
+		x.noteChanges(updates, log)
 		x.next = next
 	}
 	if err := r.run(ctx); err != nil {

@@ -87,6 +87,7 @@ func (t *table) advance(updates []update, next int64) {
 		}
 		used = used.plus(t.usageOf(u.key, u.slot)).minus(t.usageOf(u.key, former))
 	}
+	t.index.noteChanges(updates, t.all.log)
 	t.index.next = next
 	t.setUsageLocked(used)
 }

@@ -66,6 +66,7 @@ type Tables struct {
 	// impatient is Options.Records without the wait for a repair, which needs locks that its callers hold.
 	impatient record.Source
 	total     totals
+	node      atomic.Pointer[Node] // nil: the store is not replicated
 
 	mu      sync.RWMutex
 	byTopic map[string]*table // guarded by mu
@@ -230,11 +231,15 @@ type Info struct {
 }
 
 // Describe returns the tables that have had a change since their last drop, sorted by name.
-func (all *Tables) Describe(ctx context.Context) (list []Info, _ error) {
-	if err := all.options.Host.Refresh(ctx); err != nil || !all.IsUsed() {
+func (r Reader) Describe(ctx context.Context) (list []Info, _ error) {
+	err := r.options.Host.Refresh(ctx)
+	for err == nil && !r.AllowsStale && r.mayLackTables(ctx) {
+		err = cmp.Or(pauseForCopy(ctx), r.options.Host.Refresh(ctx))
+	}
+	if err != nil || !r.IsUsed() {
 		return nil, err
 	}
-	tables := all.discover()
+	tables := r.discover()
 	if err := catchUp(ctx, tables); err != nil {
 		return nil, err
 	}

@@ -35,7 +35,7 @@ var errStopped = errors.New("the watcher needs no further event")
 
 // watch is one call of [Tables.Watch].
 type watch struct {
-	all           *Tables
+	all           Reader
 	topic, prefix string
 	yield         func(Event, error) bool
 	cursor
@@ -46,13 +46,20 @@ type watch struct {
 	passed int64
 }
 
-// Watch is kv.Table.Watch.
+// Watch is kv.Table.Watch. It always waits for the values that a slave lacks, because their copies are no events.
 func (all *Tables) Watch(ctx context.Context, topic, prefix string, after Version) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
-		w := watch{all: all, topic: topic, prefix: prefix, yield: yield, after: after}
-		if err := w.run(ctx); !errors.Is(err, errStopped) {
-			yield(Event{}, fmt.Errorf("watch table %q: %w", nameOf(topic), err))
+		w := watch{all: Reader{Tables: all}, topic: topic, prefix: prefix, yield: yield, after: after}
+		err := w.run(ctx)
+		if errors.Is(err, errStopped) {
+			return
 		}
+		if errors.Is(err, ctx.Err()) && !errors.Is(err, ErrStale) { // a node without a master gets no changes
+			if stale := all.Stale(context.WithoutCancel(ctx)); stale != nil {
+				err = fmt.Errorf("%w: %w", stale, err)
+			}
+		}
+		yield(Event{}, fmt.Errorf("watch table %q: %w", nameOf(topic), err))
 	}
 }
 
@@ -103,7 +110,7 @@ func (w *watch) emitState(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	w.cursor, w.dropped = x.cursor, w.lastDrop()
+	w.cursor, w.after, w.dropped = x.cursor, Version(x.end), w.lastDrop()
 	var keys []update
 	for key, s := range x.withPrefix(w.prefix, "") {
 		keys = append(keys, update{key: key, slot: s})
@@ -133,7 +140,7 @@ func (w *watch) seek(ctx context.Context) (err error) {
 		err = cmp.Or(ctx.Err(), host.Refresh(ctx))
 	}
 	if err == nil {
-		_, err = w.all.current(ctx, w.topic)
+		_, _, err = w.all.current(ctx, w.topic)
 	}
 	if err != nil {
 		return err
@@ -147,7 +154,20 @@ func (w *watch) seek(ctx context.Context) (err error) {
 			w.next, err = w.queue.Boundary(int64(w.after))
 		}
 	}
-	if w.dropped = w.lastDrop(); int64(w.after) < max(w.all.log.Min(), w.dropped) {
+	if w.dropped = w.lastDrop(); int64(w.after) < w.dropped {
+		return fmt.Errorf("version %d: %w", w.after, ErrTooOld)
+	}
+	return cmp.Or(err, w.checkGap(ctx)) // after the drop, which is forgotten when it leaves the log
+}
+
+// checkGap returns [ErrTooOld] if a change that the watcher lacks may have left the log.
+func (w *watch) checkGap(ctx context.Context) error {
+	logMin := w.all.log.Min()
+	if int64(w.after) >= logMin {
+		return nil
+	}
+	s, err := w.all.summaryAt(ctx, logMin)
+	if err == nil && s.lastBelow(idOf(w.topic), logMin) > w.after {
 		return fmt.Errorf("version %d: %w", w.after, ErrTooOld)
 	}
 	return err
@@ -188,8 +208,8 @@ func (w *watch) findEnd(ctx context.Context) (end int64, _ error) {
 		w.queue, w.generation = q, present
 	}
 	low, end, err := w.queue.Bounds(ctx)
-	if err == nil && w.next < low {
-		err = ErrTooOld
+	if err == nil && w.next < low { // the records that have left may all be copies
+		w.next, err = low, w.checkGap(ctx)
 	}
 	return end, err
 }
@@ -204,6 +224,9 @@ func (w *watch) emitUpTo(ctx context.Context, end int64) error {
 		case w.generation.Ended(): // the offsets from here on may be those of other records
 			return w.emitChanges(ctx)
 		case record.HasLeft(err):
+			if low, _, err := w.queue.Bounds(ctx); err == nil && w.next < low {
+				return w.emitChanges(ctx)
+			}
 			return ErrTooOld
 		case err != nil:
 			err = w.emit(Event{}, err)
@@ -213,8 +236,9 @@ func (w *watch) emitUpTo(ctx context.Context, end int64) error {
 			c, ok := parse(v.Body())
 			version := VersionAt(v.PhysicalOffset())
 			if ok && !c.kind.isCopy() && version > w.after && bytes.HasPrefix(c.key, []byte(w.prefix)) {
-				w.after, err = version, w.emit(eventOf(&c, version), nil)
+				err = w.emit(eventOf(&c, version), nil)
 			}
+			w.after = max(w.after, version)
 		}
 		if err != nil {
 			return err

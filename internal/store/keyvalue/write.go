@@ -50,7 +50,7 @@ func (all *Tables) beginTermLocked(ctx context.Context) error {
 	o := &all.options
 	awaitsMark, err := all.awaitsMark(ctx)
 	if err == nil && !awaitsMark && !all.IsUsed() {
-		err = o.Host.Begin(ctx, markOf)
+		err = o.Host.Begin(ctx, all.firstMark)
 	}
 	hiddenFrom := o.Dispatcher.Offset() // first, so that no record passes the high watermark unseen
 	tables := all.discover()
