@@ -111,6 +111,9 @@ type PutOptions struct {
 	// disk has space for those of its oldest segment: see [ResultsTooLarge]. So if you choose the queues yourself, go
 	// on with the other ones after [ErrNoSpace], and repeat the call later.
 	//
+	// Store.Put returns a [*MovedError] only once readers see the results that have moved the group, such as those of
+	// an earlier attempt. Until then it fails like an append whose replicas are late.
+	//
 	// Results can be stored a second time in two cases: after a reset of the group, and if the newest record of a
 	// commit is corrupt at all nodes.
 	Commit *Commit
@@ -457,6 +460,12 @@ func (s *Store) putWithCommit(
 			placed, err = s.awaitPlaces(ctx, b, o.Durability, len(ms))
 			return err
 		},
+		AwaitEarlier: func(end int64) error {
+			if b.async != nil {
+				return nil
+			}
+			return s.awaitOthers(ctx, end, s.replicas.Load())
+		},
 	})
 	if errors.Is(err, parts.ErrPassed) && !errors.Is(err, ErrConflict) { // see explainPassed
 		err = fmt.Errorf("%w: %w", err, &MovedError{Topic: c.Topic, QueueID: c.QueueID, Group: c.Group, Offset: c.From})
@@ -480,6 +489,18 @@ func (s *Store) awaitPlaces(ctx context.Context, b *appendBatch, d Durability, m
 		all[i].Replicas = held
 	}
 	return all, err
+}
+
+// awaitOthers waits until readers see the records of other calls up to a physical offset. r may be nil.
+func (s *Store) awaitOthers(ctx context.Context, end int64, r *replicas) error {
+	err := s.appender.Publish() // a Written store may have buffered records
+	if err == nil {
+		_, err = s.commitAll(ctx, end, r, StoreDefault)
+	}
+	if unconfirmed, ok := errors.AsType[*parts.UnconfirmedError](err); ok { // the caller has no record among them
+		return unconfirmed.Err
+	}
+	return err
 }
 
 // commitAll waits until the log is durable up to a physical offset, and enough replicas have it.

@@ -139,14 +139,7 @@ func (s *Store) confirmConflict(r *replicas, conflict error) (wait func(context.
 		return awaitAnswers
 	}
 	return func(ctx context.Context) error {
-		err := s.appender.Publish() // a Written store may have buffered records
-		if err == nil {
-			_, err = s.commitAll(ctx, end, r, StoreDefault)
-		}
-		if unconfirmed, ok := errors.AsType[*parts.UnconfirmedError](err); ok { // those are the records of other calls
-			return unconfirmed.Err
-		}
-		if err != nil {
+		if err := s.awaitOthers(ctx, end, r); err != nil {
 			return err
 		}
 		return awaitAnswers(ctx)

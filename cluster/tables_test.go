@@ -42,8 +42,8 @@ func ballast(bytes int) *message.Message {
 	return &message.Message{Topic: "ballast", Body: make([]byte, bytes)}
 }
 
-func (p *peer) table() *kv.Table {
-	table, err := kv.Open(p.Store(), tableName)
+func (p *peer) table(o ...kv.Option) *kv.Table {
+	table, err := kv.Open(p.Store(), tableName, o...)
 	must(p.t, err)
 	return table
 }
@@ -378,21 +378,27 @@ func (p *peer) setUnconfirmed(key, value string) held {
 // openThreeStatic is openThree for a group without a lease.
 func openThreeStatic(t *testing.T) peers {
 	all := newPeers(t, 3)
-	for i, p := range all {
-		o := p.options.Node
-		o.Forward, o.ClientAddress = true, p.options.Self
-		r := &o.Replication
-		r.Listen, r.Secret, r.Acks = p.options.Self, p.options.Secret, 1
-		if i > 0 {
-			r.Master = replication.At(all[0].options.Self)
-		}
-		r.Replicas = slices.Delete(slices.Clone(p.options.Peers), i, i+1)
-		n, err := node.Open(t.Context(), p.dir, o)
-		must(t, err)
-		t.Cleanup(func() { _ = n.Close() })
-		p.Node = n
+	for i := range all {
+		all.openStatic(i, 1, true)
 	}
 	return all.settled()
+}
+
+// openStatic opens node i of a group without a lease, whose first node is the master.
+func (all peers) openStatic(i, acks int, forwards bool) {
+	p := all[i]
+	o := p.options.Node
+	o.Forward, o.ClientAddress = forwards, p.options.Self
+	r := &o.Replication
+	r.Listen, r.Secret, r.Acks = p.options.Self, p.options.Secret, acks
+	if i > 0 {
+		r.Master = replication.At(all[0].options.Self)
+	}
+	r.Replicas = slices.Delete(slices.Clone(p.options.Peers), i, i+1)
+	n, err := node.Open(p.t.Context(), p.dir, o)
+	must(p.t, err)
+	p.t.Cleanup(func() { _ = n.Close() })
+	p.Node = n
 }
 
 // One slave has a change that the master has never confirmed, and the other one takes long to copy it from there. An
@@ -411,9 +417,10 @@ func TestNewMasterComparesVersionsWithInheritedChanges(t *testing.T) {
 		if hasLease := len(all[1].Replication().Voters()) > 0; !hasLease {
 			must(t, all[1].Promote(t.Context(), false))
 			waitfor.Call(t, "the slave", all[1].Replication().WaitForSlaves)
-			if got := all[1].get("key"); got != old {
-				t.Fatalf("the new master does not hide the change: %v", got)
+			if e, err := all[1].table(kv.AllowStale).Get(t.Context(), "key"); heldIn(e) != old {
+				t.Fatalf("the new master does not hide the change: %v, %v", e, err)
 			}
+			all[1].isStale("it is a new master")
 		}
 		_, err := all[1].table().SetIf(t.Context(), "key", []byte("late"), old.version)
 		wantConflict(t, err, "key", old.version, hidden.version)

@@ -35,6 +35,7 @@ type ConsumeOptions struct {
 	// Results, unless it is nil, makes the loop exactly once. handle adds its results there. The loop appends them and
 	// commits their input in one atomic batch, so no crash or fail-over stores a result twice, or commits without it.
 	// handle can still get a batch again, but the results of only one call are stored. See warmlog.PutOptions.Commit.
+	// It gets the next batch only when readers see the results of the earlier ones, also at a new master.
 	//
 	// The results of 32 messages must fit into a segment. If those of a larger batch do not, handle gets it again in
 	// parts. A result that is a duplicate by its UniqueKey is left out, with a warning in the log.

@@ -142,6 +142,10 @@ func (l *consumeLoop) position(queue int32) offsets.Position {
 func (l *consumeLoop) turn(ctx context.Context, queue int32) error {
 	n, b, p := l.node, &l.batch, l.position(queue)
 	epochs, resets := n.offsets.Epochs(), n.offsets.Resets()
+	if n.offsets.HiddenResults(p.Group) > 0 {
+		l.watcher.Mark(queue) // the node may be a slave after the wait
+		return cmp.Or(n.awaitResults(ctx, p.Group), n.lifecycle.CheckOpen())
+	}
 	from, ok, err := l.locate(ctx, p)
 	if err != nil || !ok {
 		l.order.Set(int(queue), turns.Resident)

@@ -111,6 +111,7 @@ func (n *Node) forwardPut(
 	if changesTable(ms) {
 		n.changes.note(answer, err)
 	}
+	n.noteResults(groupOf(o), answer, err)
 	if err != nil && isWritten && (ctx.Err() != nil || errors.Is(err, warmlog.ErrClosed)) {
 		return placed, calls.Unknown(err)
 	}
@@ -122,11 +123,12 @@ func (n *Node) forwardAsync(
 	ctx context.Context, o warmlog.PutOptions, done func([]warmlog.Appended, error), ms []*message.Message,
 ) bool {
 	answer, r := new(places), &putRequest{options: o, messages: ms}
-	isChange := changesTable(ms)
+	isChange, group := changesTable(ms), groupOf(o)
 	return n.calls.Go(ctx, calls.Put, r, answer, func(err error) {
 		if isChange {
 			n.changes.note(*answer, err)
 		}
+		n.noteResults(group, *answer, err)
 		if done != nil {
 			done(*answer, err)
 		}

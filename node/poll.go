@@ -24,6 +24,8 @@ type poll struct {
 	isShared bool      // the batch serves several requests
 	began    time.Time // zero until a request has a Wait
 	pulls    []pull    // those that were tried, in the order of the first round
+	// resultsDue ends the waits for the results of groups. It is zero before the first one.
+	resultsDue time.Time
 
 	// fallback is an idle pull of this round, or nil. It is the answer if no other pull has news.
 	fallback *pull
@@ -203,6 +205,9 @@ func (c *poll) begin(ctx context.Context, p *pull, r *PullRequest) (err error) {
 	if !n.router.ServesPulls() {
 		return c.refuse(ctx, p, n.wrongRole())
 	}
+	if mark.IsZero() && r.Group != "" { // the consumer may have given up on a Put that still waits
+		n.offsets.ExpectLastResults(p.Position())
+	}
 	n.router.Resume(&p.Pull)
 	if !mark.IsZero() && !p.IsUnknown { // only now the offset is known to be valid
 		n.join(ctx, r, p.Request.Offset)
@@ -214,10 +219,19 @@ func (c *poll) begin(ctx context.Context, p *pull, r *PullRequest) (err error) {
 
 // try reads the batch of a pull, and sets its state.
 func (c *poll) try(ctx context.Context, p *pull) error {
-	n, b := c.node, c.batch
+	n := c.node
 	if p.IsUnknown {
 		return c.refuse(ctx, p, n.unknownHistory())
 	}
+	if n.offsets.HiddenResults(p.Request.Group) > 0 {
+		return c.tryAfterResults(ctx, p)
+	}
+	return c.read(ctx, p)
+}
+
+// read is try for a pull that may get messages.
+func (c *poll) read(ctx context.Context, p *pull) error {
+	n, b := c.node, c.batch
 	if c.isShared && p.Request.Group == "" { // only the batch can tell such a reader that its queue was deleted
 		pulls.Recall(&p.Request, b)
 	}

@@ -123,6 +123,10 @@ const (
 // The consumer continues with the offset and the mark of the result, at the node that it names. Do not follow
 // batch.Decision.SuggestSlave: it does not know whether a slave can serve the consumer, or when it should return.
 //
+// A group gets no records while readers do not see the results that it has stored with a Commit, as after a Put whose
+// wait for slaves has failed. Such a pull waits for half a second even without Wait. A slave without a master does not
+// wait, and a consumer that pulls ahead of its own Put or PutAsync with a mark does not wait for that call.
+//
 // The errors are [ErrInvalid], and those of [warmlog.Store.Get], [Node.Offset], [Start] and ctx. A slave that cannot
 // read sends the consumer to its master instead of failing. If it has no master and Options.NoSlaveRead is set, it
 // returns a [*NotMasterError].

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/warmlog/warmlog"
@@ -40,7 +41,7 @@ func (c config) withTables(plan *rand.Rand) config {
 	return c
 }
 
-const lastingTable, droppedTable = "lasting", "dropped"
+const lastingTable, droppedTable, countsTable = "lasting", "dropped", "counts"
 
 // Clients compete for the hot keys. A cool key is usually copied before its next change, and a fixed one is set once.
 var (
@@ -64,6 +65,8 @@ type tableCall struct {
 	err error
 	// earlier is the number of calls that had returned before it began. Many of them can share its time.
 	earlier int
+	// isAtMaster is set if the node was a master when the call began.
+	isAtMaster bool
 	// These are of a change. Its version is known if the answer has it. messageID is empty unless it is in a batch.
 	change    *change
 	messageID string
@@ -88,8 +91,21 @@ func addTables(r *run) {
 		w := &watcher{tables: t, table: name, prefix: pick(r.plan, "", "", "hot/")}
 		r.remote(func() error { return r.atAnyNode(w.watch) })
 	}
+	t.withOffsets("counter", true).consume(node.ConsumeOptions{Results: new(node.Results), MaxMessages: 1}, count)
 	r.rule(t.checkCalls)
 	r.rule(func() { r.await(r.running, goal{name: "table-agrees", check: t.showsAll}) })
+}
+
+// count is the function of a consumer that counts its batches in a table, without expecting a version.
+func count(p *process, results *node.Results, _ []message.View) {
+	ctx, cancel := context.WithTimeout(p.ctx, callTimeout)
+	defer cancel()
+	table := openTable(p.Store(), countsTable)
+	e, err := table.Get(ctx, "batches")
+	if err == nil || errors.Is(err, kv.ErrNotFound) { // otherwise this batch does not count
+		batches, _ := strconv.Atoi(string(e.Value)) // 0 at first
+		results.Add(table.SetMessage("batches", []byte(strconv.Itoa(batches+1)), kv.Any))
+	}
 }
 
 func someCell() cell {
@@ -224,7 +240,7 @@ func (t *tables) drop(ctx context.Context, p *process) error {
 
 func (t *tables) begin(p *process) *tableCall {
 	t.r.observe()
-	return &tableCall{period: period{from: time.Now()}, p: p, earlier: len(t.calls)}
+	return &tableCall{period: period{from: time.Now()}, p: p, earlier: len(t.calls), isAtMaster: p.reign != nil}
 }
 
 // endChange notes the answer to a change. That of a dead process reaches no caller.

@@ -74,6 +74,7 @@ type process struct {
 	*machine
 	scheduler *schedule.Scheduler
 	state     node.State
+	started   time.Time
 	network   *memnet.Process
 	lease     *memlease.Client
 	voter     *checkedLease // nil unless the run has voters
@@ -208,6 +209,7 @@ func (m *machine) start() {
 func (m *machine) boot() *process {
 	m.r.note("%s starts", m.name)
 	p := &process{machine: m, network: m.r.network.Process(m.ip), lease: m.r.leases.Client(m.r.ttl)}
+	p.started = time.Now()
 	p.lease.SetFault(m.leaseFault)
 	p.ctx, p.cancel = context.WithCancel(m.r.ctx)
 	m.dateFiles()

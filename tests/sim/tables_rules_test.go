@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/warmlog/warmlog"
-	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/kv"
 	"github.com/warmlog/warmlog/node"
 )
@@ -97,7 +97,7 @@ func (t *tables) endRead(call *tableCall, read *tableRead, first origin, err err
 	// A node without epochs has no transcript, and a truncation replaces the states in the middle of the call.
 	isUnknown := !knowsBefore || !knowsAfter || !after.continues(before)
 	state, exists := after.firstState(len(before), read.found.isIn)
-	if !t.r.judges("table-reads", isUnknown || !exists && p.showsEarlierDrop(read.found, first)) {
+	if !t.r.judges("table-reads", isUnknown) {
 		return
 	}
 	if !exists {
@@ -106,15 +106,6 @@ func (t *tables) endRead(call *tableCall, read *tableRead, first origin, err err
 	}
 	read.state, read.visible, call.to, call.read = state, after, time.Now(), read
 	t.calls = append(t.calls, call)
-}
-
-// showsEarlierDrop reports whether keys are absent because of a drop that the node has applied before a power cut. Its
-// high watermark can then lie below that drop.
-func (p *process) showsEarlierDrop(found excerpt, visible origin) bool {
-	isAhead := func(d warmlog.Deletion) bool {
-		return d.Topic == consumequeue.TablePrefix+found.table && d.Position >= visible.end
-	}
-	return p.r.hasFault("power-cut") && found.isIn(nil) && slices.ContainsFunc(p.Store().Deletions(), isAhead)
 }
 
 // latest returns the last entries of the keys in an excerpt.
@@ -167,9 +158,10 @@ func (t *tables) checkCalls() {
 		t.fail("table-agrees", "the simulation has no transcript of the log of the master")
 	}
 	t.checkConditions(final)
+	t.checkCounts(final)
 	var effects []effect
 	for _, call := range t.calls {
-		floor, length := floorOf(call, effects), 0
+		floor, length := t.floorOf(call, effects), 0
 		conflict, isConflict := errors.AsType[*kv.ConflictError](call.err)
 		switch {
 		case call.read != nil:
@@ -185,13 +177,18 @@ func (t *tables) checkCalls() {
 	t.calls = nil
 }
 
-// floorOf returns the length of the final log that a call must follow. A read without Sync follows only the changes
-// and conflicts of its own node, and no call has to follow that read.
-func floorOf(call *tableCall, effects []effect) (floor int) {
+// floorOf returns the length of the final log that a call must follow. A read without Sync follows the changes and
+// conflicts of its own node, and those of any node before its own has started. At a master it also follows those from
+// before the time that this master has for noticing its successor. No call has to follow that read.
+func (t *tables) floorOf(call *tableCall, effects []effect) (floor int) {
+	known := call.p.started
+	if noticed := call.from.Add(-t.r.deadAfter); call.isAtMaster && noticed.After(known) {
+		known = noticed
+	}
 	for i, e := range effects[:call.earlier] {
 		isOwn := e.p == call.p && e.read == nil
 		isPublic := e.read == nil || e.read.synced > 0
-		isCovered := isPublic && (call.read == nil || i < call.read.synced)
+		isCovered := isPublic && (call.read == nil || i < call.read.synced || e.to.Before(known))
 		if isOwn || isCovered {
 			floor = max(floor, e.length)
 		}
@@ -209,6 +206,20 @@ func (t *tables) checkConditions(final changes) {
 		}
 		if _, found := final[:i].entry(c.cell); t.r.judges("table-compares", false) && found != c.expected {
 			t.fail("table-compares", "%v is stored, although its key had the version %d", c, found)
+		}
+	}
+}
+
+// checkCounts has the rule "table-counts": a consumer has seen its last result before each batch, so each count in the
+// log is the one before it plus 1.
+func (t *tables) checkCounts(final changes) {
+	batches := 0
+	for _, c := range final {
+		if c.table != countsTable {
+			continue
+		}
+		if batches++; t.r.judges("table-counts", false) && c.value != strconv.Itoa(batches) {
+			t.fail("table-counts", "batch %d has stored %v", batches, c)
 		}
 	}
 }

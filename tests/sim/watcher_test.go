@@ -124,12 +124,17 @@ func (w *watcher) end(p *process, err error, due changes) error {
 	w.checkReadError(p, err)
 	switch {
 	case errors.Is(err, kv.ErrTooOld):
-		isDrop := func(c *change) bool { return c.cell == cell{table: w.table} && c.version >= w.after }
-		hasReason := int64(w.after) < parts.Of(p.Store()).Log.Min() || slices.ContainsFunc(w.shown, isDrop)
+		logMin := kv.Version(parts.Of(p.Store()).Log.Min())
+		hasReason := slices.ContainsFunc(w.shown, func(c *change) bool {
+			isDrop, hasLeft := c.key == "" && c.version >= w.after, w.after < c.version && c.version <= logMin
+			return c.table == w.table && (isDrop || hasLeft)
+		})
+		// A corrupt record may have been a change, or the summary of the changes.
+		mayBeCorrupt := w.after < logMin && w.r.round.hasCorruption
 		// A master lacks a version that the group has lost, or that is of its successor.
 		isBeyond := p.reign != nil && int64(w.after) > p.logEnd()
 		isTruncated := w.r.mayLose(time.Now()) && p.wasForked(period{from: w.began})
-		if w.r.judges("table-too-old", !hasReason && (isBeyond || isTruncated)) && !hasReason {
+		if w.r.judges("table-too-old", !hasReason && (isBeyond || isTruncated || mayBeCorrupt)) && !hasReason {
 			w.fail("table-too-old", "%s has all changes after %d: %v", p.name, w.after, err)
 		}
 		w.after = kv.PresentState

@@ -148,6 +148,7 @@ func (t *Table) followLocked(ctx context.Context) error {
 	if err := t.applyAllLocked(ctx); err != nil {
 		return err
 	}
+	t.findHiddenResults()
 	t.followed.Store(&next)
 	return nil
 }

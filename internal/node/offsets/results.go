@@ -50,13 +50,24 @@ func (t turn) end() { <-t }
 
 // commitResults is parts.Groups.Commit.
 func (t *Table) commitResults(ctx context.Context, c parts.Commit, batch parts.Batch) error {
-	isRecorded, err := t.writeResults(ctx, c, batch)
+	p := Position{Topic: c.Topic, Group: c.Group, Queue: c.Queue}
+	isRecorded, err := t.writeResults(ctx, p, c, batch)
+	if errors.Is(err, warmlog.ErrMoved) { // the consumer goes on after the results that have moved its group
+		t.ExpectLastResults(p)
+		if end := t.HiddenResults(c.Group); end > 0 {
+			return cmp.Or(batch.AwaitEarlier(end), err)
+		}
+	}
 	if err != nil {
 		return err
 	}
 	if isRecorded {
-		if err := batch.Wait(); err != nil || !batch.IsFlushed || !t.awaitsSlaveWithoutTable() {
+		if err := batch.Wait(); err != nil {
+			t.ExpectLastResults(p)
 			return err
+		}
+		if !batch.IsFlushed || !t.awaitsSlaveWithoutTable() {
+			return nil
 		}
 	}
 	return t.options.FlushTable(ctx)
@@ -64,8 +75,10 @@ func (t *Table) commitResults(ctx context.Context, c parts.Commit, batch parts.B
 
 // writeResults checks a commit, appends its batch, and moves the group. On a full disk, a commit without results needs
 // no record.
-func (t *Table) writeResults(ctx context.Context, c parts.Commit, batch parts.Batch) (isRecorded bool, err error) {
-	p, term := Position{Topic: c.Topic, Group: c.Group, Queue: c.Queue}, t.log.Term()
+func (t *Table) writeResults(
+	ctx context.Context, p Position, c parts.Commit, batch parts.Batch,
+) (isRecorded bool, err error) {
+	term := t.log.Term()
 	if c.Fault != nil { // first, because it needs no master
 		at, _ := t.Offset(p)
 		return false, fmt.Errorf("%w; %w", c.Fault, refusalOf(positions.Moved, p, c.To, at))

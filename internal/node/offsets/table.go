@@ -145,6 +145,7 @@ type Table struct {
 	confirmations confirmations
 	claims        claims
 	newcomers     newcomers
+	hidden        hiddenResults
 }
 
 // Groups returns the offsets of the groups that read a queue. A loop that reads the topic and has no offset there is

@@ -59,4 +59,7 @@ type Batch struct {
 	Write func(record *message.Message) (end int64, err error)
 	// Wait waits until they have their durability, and enough replicas have them.
 	Wait func() error
+	// AwaitEarlier is Wait for the records of other calls up to a physical offset, in a call that has written nothing.
+	// An asynchronous call does not wait.
+	AwaitEarlier func(end int64) error
 }
