@@ -46,7 +46,7 @@ func (s inner) CheckSubmit(ms ...*message.Message) error {
 }
 
 // maxMarkBytes is the greatest size of the property that names a call.
-const maxMarkBytes = len(framing.PropCall) + 2 + work.MaxCallBytes
+const maxMarkBytes = framing.CallBytes + work.MaxCallBytes
 
 // markCall names the call of a batch in the record of its next message, which begins at an index of the buffer. It
 // reports false if the properties have no room.

@@ -263,6 +263,29 @@ func TestNameOfACallTakesNoRoomOfTheSegment(t *testing.T) {
 	})
 }
 
+func TestNameOfACallCountsForNoLimitOfTheTables(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		alone := newPeers(t, 1)[0].open()
+		must(t, alone.Sync(t.Context())) // an append that waits for the master becomes a call
+		one, err := alone.Append(t.Context(), alone.table().SetMessage("a", []byte("value"), kv.Any))
+		must(t, err)
+		all := newPeers(t, 3)
+		for _, p := range all {
+			p.options.Node.Store.Tables.MaxBytes = 2 * int64(one.Size)
+		}
+		all = all.open().settled()
+		for range 2 { // the next master has to count the bytes itself
+			all[0].set("a", "value")
+			all[1].set("b", "value")
+			all[1].set("a", "other")
+			if _, err := all[1].table().Set(t.Context(), "a", []byte("longer")); !errors.Is(err, kv.ErrFull) {
+				t.Errorf("a longer value gives %v", err)
+			}
+			all = all.failOver(reset)
+		}
+	})
+}
+
 func TestFullTableOfOffsetsKeepsItsKind(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		all := newPeers(t, 3)

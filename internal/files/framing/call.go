@@ -6,6 +6,9 @@ import "slices"
 // it belongs to one record, so message.AppendRecord leaves it out of a copy.
 const PropCall = "__CALL#"
 
+// CallBytes is the size of that property without its value.
+const CallBytes = len(PropCall) + 2
+
 // AddCall adds that property to the last record of a buffer, which begins at an index and ends with the space for its
 // checksum. It reports false, and changes nothing, if the properties have no room.
 func AddCall(buf []byte, from int, value []byte) (_ []byte, ok bool) {
@@ -17,7 +20,7 @@ func AddCall(buf []byte, from int, value []byte) (_ []byte, ok bool) {
 	} else {
 		at += 1 + int(rec[at])
 	}
-	added := len(PropCall) + 1 + len(value) + 1
+	added := CallBytes + len(value)
 	properties := int(be.Uint16(rec[at:])) + added
 	if properties > MaxProperties {
 		return buf, false

@@ -11,7 +11,9 @@ import (
 
 	"github.com/warmlog/warmlog/internal/files/commitlog"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/framing"
 	"github.com/warmlog/warmlog/internal/files/generation"
+	"github.com/warmlog/warmlog/message"
 )
 
 // state is what the last change of a key has left.
@@ -31,6 +33,8 @@ type slot struct {
 	physical int64 // of the record, which may be a copy
 	size     int32 // of that record, in bytes
 	state    state
+	// callBytes are those of size that name a forwarded call. They count for no limit, and a copy lacks them.
+	callBytes uint8
 }
 
 // current returns the version that an expected one is compared with.
@@ -53,9 +57,12 @@ var states = [...]state{
 	copyOfHole: lost,
 }
 
-// updateAt returns the update of a change whose record has a place.
-func (c *change) updateAt(physical int64, size int32) update {
-	u := update{key: string(c.key), slot: slot{c.versionAt(physical), physical, size, states[c.kind]}}
+// updateAt returns the update of a change whose record has a physical offset.
+func (c *change) updateAt(physical int64, v *message.View) update {
+	u := update{key: string(c.key), slot: slot{c.versionAt(physical), physical, v.Size(), states[c.kind], 0}}
+	if name := v.Property(framing.PropCall); name != nil {
+		u.callBytes = uint8(framing.CallBytes + len(name))
+	}
 	if c.kind == copyOfHole {
 		u.tag = tag(binary.BigEndian.Uint32(c.value))
 	}

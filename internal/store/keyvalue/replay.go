@@ -279,7 +279,7 @@ func (r *replay) readSingle(ctx context.Context) error {
 // change, and that has no effect.
 func (r *replay) add(v *message.View) {
 	if c, ok := parse(v.Body()); ok {
-		r.updates = append(r.updates, c.updateAt(v.PhysicalOffset(), v.Size()))
+		r.updates = append(r.updates, c.updateAt(v.PhysicalOffset(), v))
 	}
 	r.next, r.end = r.next+1, record.End(v)
 }

@@ -30,7 +30,7 @@ func (t *table) usageOf(key string, s slot) usage {
 	if s.state == absent || key == "" {
 		return usage{}
 	}
-	u := usage{units: int64(len(key)+keyUnit-1) / keyUnit, bytes: int64(s.size)}
+	u := usage{units: int64(len(key)+keyUnit-1) / keyUnit, bytes: int64(s.size) - int64(s.callBytes)}
 	if s.state != deleted {
 		u.keys, u.deletes = 1, int64(deleteBytes+len(t.topic)+len(key))
 	}

@@ -66,7 +66,7 @@ func (all *Tables) beginTermLocked(ctx context.Context) error {
 			return err
 		}
 		if t, c := all.changeIn(v); t != nil {
-			t.notePending(new(c.updateAt(v.PhysicalOffset(), v.Size())))
+			t.notePending(new(c.updateAt(v.PhysicalOffset(), v)))
 		}
 	}
 	return nil
@@ -103,11 +103,12 @@ func (all *Tables) Write(records []commitlog.Record, put func() error) error {
 	all.writing.Lock()
 	defer all.writing.Unlock()
 	for i := range records {
-		t, c := all.changeIn(new(message.ViewOf(records[i].Data)))
+		v := message.ViewOf(records[i].Data)
+		t, c := all.changeIn(&v)
 		if t == nil {
 			continue
 		}
-		u := c.updateAt(-1, int32(len(records[i].Data)))
+		u := c.updateAt(-1, &v)
 		former := t.written(u.key)
 		if err := t.admit(&c, u.key, former); err != nil {
 			return err
