@@ -76,9 +76,9 @@
 // [PullRequest].Stay: the master then fetches the backlog for them.
 //
 // After a group was moved, a commit without a mark counts only as far as the group has read since: see [Node.Commit].
-// Only a mark also protects a consumer that uses an old offset after its group has caught up, whose new group a lossy
-// fail-over has lost, or that moves between two masters which have never met. A read without a group can count for any
-// group that reads without its name, too.
+// Only a mark also protects a consumer that uses an old offset after its group has caught up, that goes on pulling
+// after a lossy fail-over has lost its new group, or that moves between two masters which have never met. A read
+// without a group can count for any group that reads without its name, too.
 //
 // # Replication
 //

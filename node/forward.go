@@ -20,7 +20,8 @@ import (
 //
 // It usually means that the context has ended, or that the node was closed, while the call was on its way. It is also
 // the error if the answer was lost, and the next master cannot find out from its log, because retention has deleted
-// that part or it is corrupt.
+// that part or it is corrupt. The same holds for a batch that fills a segment to its last few hundred bytes, and so
+// leaves no room for the name of its call.
 var ErrUnknownOutcome = calls.ErrUnknownOutcome
 
 // startCalls makes the node take the calls of the others, which it does whether it forwards its own or not.

@@ -12,8 +12,11 @@
 // Invariant: no log has the records of a call twice. A master writes them only after it has searched its own log in the
 // same term, and only one connection of a session writes at a time.
 //
-// That takes no memory for finished calls, and no clock. If retention has deleted the searched part of the log, or if
-// it is corrupt, the call fails with [ErrUnknownOutcome].
+// A duplicate or a conflict has no record. If the log has a later ordered call, the master finds that answer again
+// without a write: see [Call].IsPassed.
+//
+// All this takes no memory for finished calls, and no clock. If retention has deleted the searched part of the log, or
+// if it is corrupt, the call fails with [ErrUnknownOutcome].
 //
 // Each failure that another master or a later moment may cure ends the connection, and so leads to those three steps.
 // The one exception is a refusal for too few slaves, after which an unordered call is repeated alone: a trim or an
