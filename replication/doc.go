@@ -205,7 +205,7 @@
 //	faults.go, losses.go               the states that are faults if they last; the notes of lost messages
 //	strangers.go                       the callers that are of another group
 //	tombstones.go                      deletions without a record
-//	version.go, old_peer.go            the version of the protocol; nodes that are too old
+//	version.go                         the version of the protocol; nodes that are too old
 //
 // # Locks
 //

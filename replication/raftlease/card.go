@@ -102,7 +102,7 @@ type card struct {
 	Revision int64    `json:"revision,omitempty"`
 	Members  members  `json:"members,omitempty"`
 
-	// Node is the name of the node in its process, which is empty at an arbiter. Release 0.7 sends no NodeAddress.
+	// Node is the name of the node in its process, which is empty at an arbiter.
 	Node        string        `json:"node"`
 	NodeAddress string        `json:"nodeAddress,omitempty"`
 	TTL         time.Duration `json:"ttl,omitempty"` // of its options

@@ -6,7 +6,7 @@ import (
 	"github.com/warmlog/warmlog/replication"
 )
 
-// announcementDocument is the name of the document with the announcement. Brokers of release 0.7 expect this one.
+// announcementDocument is the name of the document with the announcement. Running brokers expect this one.
 const announcementDocument = "tombstones"
 
 // announcement shows the slaves whether the master of an epoch records its users.

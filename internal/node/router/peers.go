@@ -23,9 +23,6 @@ type Info struct {
 	Refused []consumerKey `json:"refused,omitempty"`
 	// Keeps is set if it can be a keeper: see expired.go.
 	Keeps bool `json:"keeps,omitempty"`
-	// Reports and Supplies are always set. Without them, release 0.7 expects no Refused, and fetches no records.
-	Reports  bool `json:"reports,omitempty"`
-	Supplies bool `json:"supplies,omitempty"`
 	// KeeperStart is the Start of the keeper of a master; nil: it has none.
 	KeeperStart *int64 `json:"keeperStart,omitempty"`
 	// Limits are those of its retention, and Nodes is its table of sources.

@@ -148,7 +148,7 @@ func (r *Router) Self() Info {
 	return Info{
 		Name: o.Name, ClientAddress: o.ClientAddress, Token: r.token,
 		Store: r.storeID(), FormerNames: r.formerNames,
-		Readable: r.slaveRead.Load(), Zone: o.Zone, Reports: true, Keeps: r.isAble(), Supplies: true,
+		Readable: r.slaveRead.Load(), Zone: o.Zone, Keeps: r.isAble(),
 	}
 }
 
