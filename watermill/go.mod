@@ -4,7 +4,7 @@ go 1.26.0
 
 require (
 	github.com/ThreeDotsLabs/watermill v1.5.3
-	github.com/warmlog/warmlog v0.0.0-20270105033330-b48bdf1058c2
+	github.com/warmlog/warmlog v0.0.0-20270109155739-e1231a2e797a
 	go.uber.org/goleak v1.3.0
 )
 

@@ -11,6 +11,7 @@
 //
 // These check the stores of some kinds. Most also have the function with which a release leaves such a store:
 //
+//	cluster_stores_linux_test.go  three nodes of cluster.Open with a table, timers, jobs and a dead letter
 //	work_linux_test.go            timers, leases, open transactions, users, and the values in etcd
 //	pair_linux_test.go            settings, deletions, ages, batches and backups of a pair of brokers
 //	consumers_linux_test.go       records of commits, results, batch keys and holders
@@ -28,15 +29,16 @@
 //
 // # Groups and programs
 //
-// The other tests run the last release beside the working tree. They build its tool and testdata/nodeproc from the git
-// history, and are long tests. The most important ones are in these files:
+// The other tests run the last release beside the working tree. They build its tool and the programs in testdata from
+// the git history, and are long tests. The most important ones are in these files:
 //
+//	cluster_linux_test.go         nodes of cluster.Open are upgraded while each takes appends and sets, and runs jobs
 //	rolling_linux_test.go         brokers are upgraded under load, as a static pair and with etcd
 //	voters_linux_test.go          the same with voters
 //	credentials_linux_test.go     the same for a group without a secret, which then gets one
 //	embedded_linux_test.go        the same for embedded nodes; archives, trims and deletions between releases
-//	recognition_linux_test.go     the last release does not take a new node for an old one
-//	tables_linux_test.go          tables wait for the upgrade of a group, and then shut out the last release
+//	recognition_linux_test.go     both releases read the same secret from a file, and pass changes of users on
+//	refusal_linux_test.go         a node of release 0.7 is refused, and no message is lost
 //	examples_test.go              the examples of the last release compile
 //
 // # After a release

@@ -213,8 +213,6 @@ func TestEmbeddedNodesWithALeaseAreUpgradedNodeByNode(t *testing.T) {
 	})
 }
 
-// A node of the last release refuses a log with an archive to a slave without knowsArchives in its hello. With an
-// archive in its own log, it follows no master that lacks that member in its welcome.
 func TestArchivesTrimsAndDeletionsPassBetweenEmbeddedNodes(t *testing.T) {
 	t.Parallel()
 	bothWays(t, func(t *testing.T, ofMaster, ofSlave release) {

@@ -85,7 +85,7 @@ func TestOffsetsPassBetweenReleases(t *testing.T) {
 	eachMixedPair(t, passOffsets)
 }
 
-// This release sends only the changes of a large table, which the last one takes for the table of a further node.
+// A node sends only the changes of a large table.
 func TestChangesOfALargeTablePassBetweenReleases(t *testing.T) {
 	t.Parallel()
 	eachMixedPair(t, func(t *testing.T, p *mixedPair) {

@@ -31,9 +31,13 @@ type node struct {
 	running *testproc.Process // nil: it is stopped
 }
 
+// randomHost returns a loopback address that no other test has.
+func randomHost() string {
+	return fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(254), rand.IntN(256), 1+rand.IntN(254))
+}
+
 func newNode(t *testing.T, dir string) *node {
-	n := &node{t: t, dir: dir}
-	n.host = fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(254), rand.IntN(256), 1+rand.IntN(254))
+	n := &node{t: t, dir: dir, host: randomHost()}
 	t.Cleanup(func() {
 		n.kill()
 		if t.Failed() {

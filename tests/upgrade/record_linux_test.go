@@ -22,6 +22,7 @@ var recorders = map[string]func(*testing.T, release, fixture){
 	"quorum": leaveQuorum, "trimmed": leaveTrimmed,
 
 	"archive": leaveTopics, "archive-killed": leaveTopics,
+	"cluster": leaveCluster, "cluster-killed": leaveCluster,
 	"consumers": leaveConsumers, "consumers-killed": leaveConsumers,
 	"settings": leaveSettings, "settings-killed": leaveSettings,
 	"topics": leaveTopics, "topics-killed": leaveTopics,

@@ -2,15 +2,13 @@ package upgrade_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"maps"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/files/consumequeue"
+	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/testport"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
@@ -80,68 +78,8 @@ func (m *tableMaster) set(ctx context.Context) error {
 	return err
 }
 
-// refusesTables checks that a set fails because of a slave, and writes nothing.
-func (m *tableMaster) refusesTables(old *member) {
-	m.t.Helper()
-	end := m.Store().Stats().Written
-	err := m.set(m.t.Context())
-	text := fmt.Sprint(err)
-	isClear := strings.Contains(text, old.config.Listen) && strings.Contains(text, "release 0.7")
-	if !errors.Is(err, warmlog.ErrUnsupported) || !isClear {
-		m.t.Fatalf("the first set returns %v", err)
-	}
-	if now := m.Store().Stats().Written; now != end {
-		m.t.Errorf("the log has grown from %d to %d", end, now)
-	}
-}
-
-// wantClosedToLastRelease checks that the last release neither reads nor changes a store, which has the value.
-func wantClosedToLastRelease(t *testing.T, dir string) {
-	t.Helper()
-	before, n := storetest.Tree(t, dir), newNode(t, dir)
-	for _, args := range [][]string{
-		{"cat", dir}, {"repair", dir},
-		{"serve", "--dir", dir, "--listen", n.address(), "--ha", n.ha(), "--name-service", n.names(), anyDiskUse},
-	} {
-		out, err := lastRelease.try(t, args...)
-		if err == nil || !strings.Contains(fmt.Sprint(string(out), err), "state: version 4") {
-			t.Errorf("%s of the last release returns %.200s, %v", args[0], out, err)
-		}
-	}
-	if !maps.Equal(before, storetest.Tree(t, dir)) {
-		t.Errorf("the last release has changed %s", dir)
-	}
-	if e, err := sessionsIn(t, open(t, dir, warmlog.Options{})).Get(t.Context(), "ann"); string(e.Value) != "online" {
-		t.Errorf("%s has the value %q: %v", dir, e.Value, err)
-	}
-}
-
-func TestFirstTableWaitsForTheUpgradeOfEachSlave(t *testing.T) {
-	t.Parallel()
-	master, slaves := newTableGroup(t, lastRelease, today)
-	old := slaves[0]
-	master.refusesTables(old)
-	old.close()
-	master.awaitSlaves(1)
-	master.refusesTables(old)
-
-	storetest.Must(t, master.Close())
-	former := &member{t: t, config: old.config}
-	former.config.Dir, former.config.Listen, former.config.Master = master.dir, master.address, ""
-	former.start(lastRelease) // the refusals have left the way back open
-	former.awaitQueue("orders", 0, 1)
-	former.close()
-
-	master.open()
-	old.start(lastRelease)
-	master.awaitSlaves(2)
-	master.refusesTables(old)
-	old.start(today)
-	waitfor.Success(t, "the first set", func() error { return master.set(t.Context()) })
-	old.awaitQueue(sessionsTopic, 0, 1)
-}
-
-func TestLastReleaseRefusesEachStoreWithATable(t *testing.T) {
+// The format keeps release 0.7 from opening the store, whose retention would delete the values.
+func TestEachStoreWithATableHasTheFormatForIt(t *testing.T) {
 	t.Parallel()
 	storetest.Each(t, map[string]func(*testing.T, *tableMaster, *member) (dir string){
 		"master": func(t *testing.T, master *tableMaster, _ *member) string {
@@ -170,30 +108,13 @@ func TestLastReleaseRefusesEachStoreWithATable(t *testing.T) {
 	}, func(t *testing.T, leave func(*testing.T, *tableMaster, *member) string) {
 		master, slaves := newTableGroup(t, today)
 		waitfor.Call(t, "the first set", master.set)
-		wantClosedToLastRelease(t, leave(t, master, slaves[0]))
+		dir := leave(t, master, slaves[0])
+		if state, err := layout.ReadState(layout.Store(dir).State()); err != nil || !state.HasTables {
+			t.Errorf("the state of %s is %+v: %v", dir, state, err)
+		}
+		e, err := sessionsIn(t, open(t, dir, warmlog.Options{})).Get(t.Context(), "ann")
+		if string(e.Value) != "online" {
+			t.Errorf("%s has the value %q: %v", dir, e.Value, err)
+		}
 	})
-}
-
-// A master that was restarted knows of the table only from its store.
-func TestEmptyNodeOfTheLastReleaseCannotJoinAGroupWithATable(t *testing.T) {
-	t.Parallel()
-	master, _ := newTableGroup(t, today)
-	waitfor.Call(t, "the first set", master.set)
-	for range 2 {
-		late := newMembers(t, 1)[0]
-		late.config.Master = master.address
-		late.start(lastRelease)
-		waitfor.Text(t, "the refusal", "the log has tables", func() string {
-			s, err := late.Status()
-			storetest.Must(t, err)
-			if s.Replication.Written > 0 {
-				t.Errorf("the node has copied %d bytes", s.Replication.Written)
-			}
-			return s.Replication.State
-		})
-		late.close()
-		master.awaitSlaves(1)
-		storetest.Must(t, master.Close())
-		master.open()
-	}
 }

@@ -23,7 +23,7 @@ import (
 type release string
 
 const (
-	lastRelease release = "b48bdf1" // 0.7
+	lastRelease release = "e1231a2" // 0.8
 	today       release = "today"   // the working tree
 )
 
@@ -105,6 +105,9 @@ var addedFiles = map[string]string{
 	"tests/upgrade/testdata/topics/main.go":   "testdata/topics/main.go",
 	"tests/upgrade/testdata/nodeproc/main.go": "testdata/nodeproc/main.go",
 	"internal/testing/nodeproc/configured.go": "testdata/configured.go",
+
+	"tests/upgrade/testdata/clusterproc/main.go":        "testdata/clusterproc/main.go",
+	"tests/upgrade/internal/clusterproc/clusterproc.go": "internal/clusterproc/clusterproc.go",
 }
 
 // program returns the path of a command of a release. It is built with -trimpath, so that the build cache serves a

@@ -1,11 +1,8 @@
 package upgrade_test
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
-	"os"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -85,7 +82,7 @@ func TestVotersAreContinued(t *testing.T) {
 	})
 }
 
-// quorumDirs are the stores in a fixture of the kind "quorum", in the order of their broker IDs.
+// quorumDirs are the stores in a fixture of the kinds "quorum" and "cluster", in the order of their IDs or names.
 var quorumDirs = []string{"store", "second", "third"}
 
 // newVoters returns three brokers, each with a voter, and the flag that names these.
@@ -162,41 +159,4 @@ func TestVotersWithAnArchiveAreUpgradedOneByOne(t *testing.T) {
 	}
 	l.finish()
 	today.run(t, "verify", bucket)
-}
-
-// Once all three run this release, two of them confirm a message. The election of the last release would lose such
-// messages, so it must neither open their stores nor join them with an empty one.
-func TestUpgradedGroupShutsOutTheLastRelease(t *testing.T) {
-	t.Parallel()
-	nodes, lease := newVoters(t)
-	for i, n := range nodes {
-		n.start(lastRelease, fmt.Sprint("--init=", i == 0))
-	}
-	l := startLoad(t, nodes...)
-	isBound := func(n *node) bool {
-		state, err := os.ReadFile(layout.Store(n.dir).Replication())
-		return err == nil && bytes.HasPrefix(state, []byte(`{"version":2,`))
-	}
-	for _, n := range nodes {
-		l.advance()
-		today.awaitInSync(t, len(nodes), lease, secretFlag(t))
-		if slices.ContainsFunc(nodes, isBound) {
-			t.Fatal("a store is bound while a node runs the last release")
-		}
-		n.start(today)
-	}
-	for _, n := range nodes {
-		waitfor.True(t, "a bound store", func() bool { return isBound(n) })
-	}
-	l.finish()
-
-	for _, n := range nodes {
-		if out, err := lastRelease.try(t, "cat", n.dir); !strings.Contains(fmt.Sprint(string(out), err), "newer") {
-			t.Errorf("the last release reads a bound store: %.200s, %v", out, err)
-		}
-		n.start(today)
-	}
-	late := newMember(t, 4)
-	late.start(lastRelease, lease)
-	waitfor.Text(t, "the refusal", "release 0.7 cannot", late.log.String)
 }
