@@ -107,8 +107,13 @@ func (n *Node) greet(l *link) (nonce []byte, err error) {
 	case !hmac.Equal(got, second):
 		return nil, refusedHere(errSecret)
 	}
+	next := l.secretForm
+	// A node on a trusted network that has got its first secret still takes the empty key, but no calls with it.
+	if secret.IsOffer(string(theirs)) && len(n.o.secrets()[next]) == 0 {
+		next = 0
+	}
 	if l.peer != nil {
-		n.offers.accept(l.peer.name, l.secretForm)
+		n.offers.accept(l.peer.name, next)
 	}
 	return theirs, l.trust()
 }

@@ -47,7 +47,7 @@ func TestRecordedProofIsRefused(t *testing.T) {
 	l, result := client(t, serve)
 	record := &recorder{Conn: l.conn}
 	l.conn = record
-	if _, err := n.greet(l); err != nil {
+	if err := greetInClearText(t, l, "secret"); err != nil { // with TLS, a replay fails before it reaches the proof
 		t.Fatal(err)
 	}
 	l.conn.Close()

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"context"
 	"errors"
 	"io"
 	"net"
@@ -72,6 +73,23 @@ func TestNodesEncryptIfBothHaveASecret(t *testing.T) {
 		if got, err := greetThrough(t, c.connecting, c.listening, (*proxy).passNonce); err != nil || got != c.want {
 			t.Errorf("%s: encrypted: %v, error: %v", name, got, err)
 		}
+	}
+}
+
+// Calls need the secret, so a node must not keep to the empty key that the other one has needed before its restart.
+func TestSecretIsOfferedAgainToANodeThatHasGotOne(t *testing.T) {
+	trusted := Security{Secret: []byte(plainSecret), TrustedNetwork: true}
+	n := startNode(t, openEmpty(t), Options{Security: trusted, Listen: "127.0.0.1:0"})
+	const emptyKey = 1
+	n.offers.accept(n.Address().String(), emptyKey)
+	for _, want := range []int{emptyKey, 0} {
+		storetest.Must(t, n.connect(n.ctx, n.Address().String(), func(_ context.Context, l *link) error {
+			if l.secretForm != want {
+				t.Errorf("the node offers the form %d, want %d", l.secretForm, want)
+			}
+			_, err := n.greet(l)
+			return err
+		}))
 	}
 }
 

@@ -62,6 +62,11 @@ func listenWithOneForm(t *testing.T, form string) (address string) {
 func greetWithOneForm(t *testing.T, n *Node, form string) error {
 	l, _ := client(t, func(c net.Conn) error { return n.serve(n.ctx, c) })
 	defer l.conn.Close()
+	return greetInClearText(t, l, form)
+}
+
+// greetInClearText ignores an offer of TLS, as release 0.8 does.
+func greetInClearText(t *testing.T, l *link, form string) error {
 	if _, err := l.conn.Write([]byte(greeting)); err != nil {
 		return err
 	}
