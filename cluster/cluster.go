@@ -49,7 +49,9 @@ type Options struct {
 	// Self is the HOST:PORT on which the other nodes and the tool reach this one. It is the only port of the node. If
 	// the host is a name, the port is open on all interfaces. Node.Replication.Listen chooses another address for it.
 	Self string
-	// Peers are the addresses of all nodes, including Self. Empty: the node is alone.
+	// Peers are the addresses of all nodes, including Self. Empty entries are ignored, but Open refuses a list of
+	// several that has no address. Without a list, or with only "", the node is alone. A program that takes the list
+	// from a flag should therefore refuse an empty value.
 	Peers []string
 	// Secret authenticates the nodes, which all need the same one. It must have 16 bytes or more, and should be random.
 	// A node on the loopback interface needs none, and neither does one whose TLS verifies client certificates.

@@ -334,6 +334,7 @@ func TestOpenNamesTheWrongOption(t *testing.T) {
 		"Options.Self is \":7000\"":   {Self: ":7000"},
 		"Options.Self is \"0.0.0.0:1": {Self: "0.0.0.0:1"},
 		"not one HOST:PORT":           {Self: self, Peers: []string{self + "," + other}},
+		"Peers has no address":        {Self: self, Peers: []string{"", " ", ""}},
 		"twice":                       {Self: self, Peers: []string{self, " " + self}},
 		"lacks " + self:               {Self: self, Peers: []string{other}},
 		"cannot reach":                {Self: "localhost:7000", Peers: []string{"localhost:7000", other}},

@@ -19,8 +19,13 @@ import (
 func ExampleOpen() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
+	peers := os.Getenv("PEERS")
+	if peers == "" { // each machine would lead a log of its own
+		log.Print("PEERS is not set")
+		return
+	}
 	n, err := cluster.Open(ctx, "data", cluster.Options{
-		Self: os.Getenv("SELF"), Peers: strings.Split(os.Getenv("PEERS"), ","), Secret: []byte(os.Getenv("SECRET")),
+		Self: os.Getenv("SELF"), Peers: strings.Split(peers, ","), Secret: []byte(os.Getenv("SECRET")),
 	})
 	if err != nil {
 		log.Print(err)

@@ -43,6 +43,15 @@ func startTrio(t testing.TB, name string) *trio {
 	return p
 }
 
+func TestEmptyPeersAreRefused(t *testing.T) {
+	for _, name := range []string{"eventstore", "stream"} {
+		out, err := exec.Command(build(t, name), "-peers=", "-self=none").CombinedOutput()
+		if err == nil || !strings.Contains(string(out), "-peers: it has no address") {
+			t.Errorf("%s ends with %v: %s", name, err, out)
+		}
+	}
+}
+
 // start runs a node, always with the same flags, and returns once it listens.
 func (p *trio) start(i int) {
 	peers := strings.Join(p.self[:], ",")

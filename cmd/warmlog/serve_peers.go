@@ -40,6 +40,9 @@ func (f *serveFlags) checkPeers() error {
 			return fmt.Errorf("--self and --peers take the place of --%s: omit it", name)
 		}
 	}
+	if f.given.Has("peers") && len(p.all) == 0 {
+		return peers.NoAddress("--peers")
+	}
 	list, err := peers.Parse(p.self, p.all, "--self", "--peers")
 	if err != nil {
 		return err

@@ -58,6 +58,9 @@ func TestPeersRefuseFlagsThatTheyReplace(t *testing.T) {
 		"--peers 127.0.0.1:1":               "--self is",
 		"--self :1":                         "--self is",
 		self + "--peers 127.0.0.1:2":        "--peers must list all nodes",
+		self + "--peers=":                   "--peers has no address",
+		self + "--peers=,,":                 "--peers has no address",
+		"--peers=":                          "--peers has no address",
 		self + "--init":                     "take the place of --init",
 		self + "--lease raft://127.0.0.1:1": "take the place of --lease",
 		self + "--replica 127.0.0.1:2":      "take the place of --replica",
@@ -73,5 +76,14 @@ func TestPeersRefuseFlagsThatTheyReplace(t *testing.T) {
 func TestDefaultBrokerIDIsStable(t *testing.T) {
 	if got := brokerIDOf("a:10912"); got != 971111 {
 		t.Errorf("the id is %d", got)
+	}
+}
+
+func TestEmptyPeersInTheFileAreRefused(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{"self=127.0.0.1:1\npeers=\n", "self=\npeers=\n"} {
+		path := filepath.Join(t.TempDir(), "broker.conf")
+		storetest.Must(t, os.WriteFile(path, []byte(text), 0o600))
+		wantRefused(t, exitMisuse, "--peers has no address", "serve", "-c", path, "--dir", t.TempDir())
 	}
 }

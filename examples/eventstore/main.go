@@ -44,12 +44,18 @@ func main() {
 	dir := flag.String("dir", "events", "directory of the store")
 	address := flag.String("http", "127.0.0.1:8001", "address for clients, which are not authenticated")
 	self := flag.String("self", "127.0.0.1:9001", "address for the other nodes; on a network, all need $SECRET")
-	peers := flag.String("peers", "", "-self of all nodes, separated by commas; empty: this node is alone")
+	var peers []string
+	flag.Func("peers", "-self of all nodes, separated by commas; omit it for a node alone", func(list string) error {
+		if peers = strings.Split(list, ","); strings.TrimSpace(list) == "" {
+			return errors.New("it has no address")
+		}
+		return nil
+	})
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 
-	options := cluster.Options{Self: *self, Peers: strings.Split(*peers, ","), Secret: []byte(os.Getenv("SECRET"))}
+	options := cluster.Options{Self: *self, Peers: peers, Secret: []byte(os.Getenv("SECRET"))}
 	n, err := cluster.Open(ctx, *dir, options)
 	if err != nil {
 		log.Fatal(err)

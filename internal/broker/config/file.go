@@ -181,7 +181,8 @@ func (r Setting) applyUnlessChanged(p *Properties, flags *pflag.FlagSet) ([]stri
 func applyFlags(p *Properties, flags *pflag.FlagSet) (found []string, err error) {
 	var faults []error
 	apply := func(key string, flag *pflag.Flag) {
-		if value, _ := p.take(key); value != "" && !flag.Changed {
+		// RocketMQ writes a setting without a value if it is not set. Empty peers would make a broker run alone.
+		if value, ok := p.take(key); (value != "" || ok && key == "peers") && !flag.Changed {
 			if err := flag.Value.Set(value); err != nil {
 				faults = append(faults, fmt.Errorf("%s: %w", key, plainError(err, value)))
 			}

@@ -30,8 +30,9 @@ type List struct {
 	All  []string
 }
 
-// Parse checks the addresses as people write them, with spaces and empty entries. No peers mean a node alone. Errors
-// call the two by their names, such as those of options or flags.
+// Parse checks the addresses as people write them, with spaces and empty entries. No peers mean a node alone, and so
+// does the one empty entry that strings.Split makes of an omitted flag. Errors call the two by their names, such as
+// those of options or flags.
 func Parse(self string, all []string, selfName, allName string) (List, error) {
 	l := List{Self: strings.TrimSpace(self)}
 	if !isAddress(l.Self) {
@@ -51,6 +52,9 @@ func Parse(self string, all []string, selfName, allName string) (List, error) {
 			l.All = append(l.All, address)
 		}
 	}
+	if len(l.All) == 0 && len(all) > 1 { // as from "$A,$B,$C" without these variables
+		return l, NoAddress(allName)
+	}
 	if len(l.All) == 0 {
 		l.All = []string{l.Self}
 	}
@@ -58,6 +62,11 @@ func Parse(self string, all []string, selfName, allName string) (List, error) {
 		return l, fmt.Errorf("%s must list all nodes, but lacks %s exactly as in %s", allName, l.Self, selfName)
 	}
 	return l, nil
+}
+
+// NoAddress returns the error for a list that is given, but empty. Each node would otherwise lead a log of its own.
+func NoAddress(allName string) error {
+	return fmt.Errorf("%s has no address: list all nodes, or omit it for a node that is alone", allName)
 }
 
 func isAddress(address string) bool {
