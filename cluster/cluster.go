@@ -24,8 +24,16 @@
 // # Changing the group
 //
 // To add nodes, start them with empty directories and the longer list, and restart the others with that list, one by
-// one. A node that lists only itself grows in the same way. To take one out, stop it, restart the others with the
-// shorter list, and run "warmlog remove-node".
+// one. A node that lists only itself grows in the same way.
+//
+// To take a node out, call Node.Remove with its address at any node, or run "warmlog remove-node". That also removes
+// its voter. Then stop the node, and shorten the list of the others for their next start. A running node stays out
+// until it is restarted. A stopped one can be removed, too, but only while a majority of the voters runs. So to make
+// one node of a pair, remove the other one before you stop it.
+//
+// Once three or more nodes are in sync with the same list, their master itself removes each silent member that the list
+// lacks, such as a node whose disk and address were both replaced. No node is ready until it has done that. A member
+// that may have the only copy of old messages stays until Node.GiveUpSource gives it up.
 //
 // This is the only package besides replication/raftlease that links Raft. docs/tutorial.md shows it step by step.
 package cluster

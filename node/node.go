@@ -35,7 +35,6 @@ type Node struct {
 	calls   *calls.Node
 	changes ownChanges
 	standby standby
-	remover remover
 
 	closeOnce  func() error
 	closeOwner func() error // closes what package cluster has opened for the node
@@ -47,7 +46,7 @@ type Node struct {
 // The node serves pulls when Open returns. A master accepts messages at once, unless it must first compare its log with
 // other nodes, win an election or get slaves. [Node.Ready] waits for all of that.
 func Open(ctx context.Context, dir string, o Options) (*Node, error) {
-	n := &Node{closeOwner: owner.CloseOf(o.owned), remover: remover{lease: o.Replication.Lease}}
+	n := &Node{closeOwner: owner.CloseOf(o.owned)}
 	n.closeOnce = sync.OnceValue(n.close)
 	l, err := lifecycle.Open(ctx, dir, n.lifecycleOptions(o))
 	if err != nil {

@@ -54,6 +54,8 @@ func (o *operation) run(ctx context.Context) (err error) {
 		return n.Promote(ctx, o.Force)
 	case operate.TopicDescribe, operate.TopicCreate, operate.TopicChange, operate.TopicDelete:
 		return o.awaitMaster(ctx, o.forwardTopic)
+	case operate.RemoveNode:
+		return o.forwardRemoval(ctx)
 	case operate.Trim:
 		return o.trim(ctx)
 	case operate.ListDeadLetters, operate.RetryDeadLetter:

@@ -157,22 +157,6 @@ func (n *Node) LowerAcks(ctx context.Context, acks int) error {
 	return n.replication.LowerAcks(ctx, acks)
 }
 
-// Remove removes another node from the group, after it was stopped for good. It takes the name of that node, or its
-// address in Options.Replication.Replicas. Promotions then no longer count it as a node that may have messages. See
-// [replication.Node.Remove].
-//
-// A slave returns a [*NotMasterError]. The error is replication.ErrNotRemovable for a node among [Status].Sources,
-// because readers would lose its older messages. [Node.GiveUpSource] accepts that loss.
-func (n *Node) Remove(ctx context.Context, name string) error {
-	if err := n.lifecycle.CheckOpen(); err != nil {
-		return err
-	}
-	if !n.router.Leads() {
-		return n.wrongRole()
-	}
-	return n.router.Remove(ctx, name)
-}
-
 // HandOver lets another node with the same lease become the master, before a planned stop. It first sends the offsets,
 // and waits like [Node.Close] for their confirmation. The next master also gets the receipts and acknowledgements of
 // work queues. This node stays open as a slave.

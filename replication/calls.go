@@ -10,6 +10,7 @@ import (
 
 	"github.com/warmlog/warmlog/internal/node/secret"
 	"github.com/warmlog/warmlog/internal/store/parts"
+	"github.com/warmlog/warmlog/replication/internal/core"
 )
 
 // A node forwards calls to its master on a connection of their own, so that they never queue in front of the log. The
@@ -96,6 +97,9 @@ func (n *Node) callMaster(ctx context.Context, use parts.StreamFunc) (role conte
 	r := n.currentRole()
 	if r == nil || r.ctx.Err() != nil {
 		return ctx, errRoleEnds
+	}
+	if n.isOut() {
+		return r.ctx, core.ErrRemoved
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -318,6 +318,8 @@ func (d *driver) begin(a core.Action) {
 		d.publish() // the hello has the report
 		r := n.currentRole()
 		r.done.Go(func() { _ = d.step(r.ctx, n.copyMissing(r.ctx, a)) })
+	case core.Disconnect:
+		n.master.disconnect(a.Name)
 	case core.Share:
 		n.shareSlaves(a.Slaves)
 	default:

@@ -51,6 +51,11 @@ func (n *Node) followMaster(ctx context.Context, named string) {
 	var logged causes
 	var redirect string
 	n.unfollowed.Store(nil)
+	n.showMembership(n.isOut())
+	if n.isOut() {
+		n.stayOut(ctx)
+		return
+	}
 	supplies := &supplies{n: n}
 	defer supplies.stop()
 	var pauses backoff.Backoff

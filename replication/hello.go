@@ -61,6 +61,9 @@ type hello struct {
 	// Acks is its Options.ExpectedAcks, or 0 for the default.
 	Acks int `json:"acks,omitempty"`
 
+	// Peers is its list in a group of peers: see members.go.
+	Peers []string `json:"peers,omitempty"`
+
 	// Demand is what its limits keep if it starts over.
 	Demand retention.Demand `json:"demand,omitzero"`
 

@@ -61,6 +61,9 @@ type Node struct {
 	// configured returns the address of the master, as the options or Follow have named it.
 	configured atomic.Pointer[func() string]
 
+	removals lock                   // held during a removal
+	removing atomic.Pointer[string] // the stray that tendMembers removes; nil: none
+
 	probing          chan struct{} // has an element for each call of Readiness that makes requests
 	warnedOfLoopback atomic.Bool
 
@@ -140,6 +143,7 @@ func start(store *warmlog.Store, o Options) (*Node, error) {
 	n.watchCertificates()
 	n.done.Go(n.watchFaults)
 	n.done.Go(n.seekFormerMaster)
+	n.done.Go(n.tendMembers)
 	n.log.Replication = part{n}
 	n.log.Tables.SetNode(part{n})
 	if n.listener != nil {
@@ -153,7 +157,7 @@ func newNode(store *warmlog.Store, o Options, state *stateFile) *Node {
 	n := &Node{store: store, log: parts.Of(store), o: o, state: state, connections: connections{max: o.MaxLinks}}
 	n.repairs, n.faults = newRepairs(n), fault.NewList(o.Logger)
 	n.faults.IsOver = n.isFaultOver
-	n.probing = make(chan struct{}, maxProbes)
+	n.probing, n.removals = make(chan struct{}, maxProbes), newLock()
 	n.closeOnce = sync.OnceValue(n.close)
 	n.ctx, n.stop = context.WithCancel(context.Background())
 	n.master.n, n.master.peers, n.master.showing = n, map[string]*peer{}, newLock()

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/base/wake"
 	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/files/remote"
 	"github.com/warmlog/warmlog/internal/store/parts"
@@ -43,6 +44,19 @@ func (p part) StoreID() string { return p.n.state.get().ID }
 func (p part) FormerNames() []string { return p.n.state.get().FormerNames() }
 
 func (p part) NameOfNode(node string) string { return p.n.nameOf(node) }
+
+func (p part) CheckRemoval(ctx context.Context, node string) error {
+	return p.n.checkRemoval(ctx, node)
+}
+
+func (p part) AwaitOwnRemoval(ctx context.Context) error {
+	for !p.n.hasLeft() {
+		if !wake.Pause(ctx, voterPoll) {
+			return ctx.Err()
+		}
+	}
+	return nil
+}
 
 func (p part) Supplier(name string) remote.Supplier { return p.n.supplier(name) }
 

@@ -23,6 +23,8 @@ type peer struct {
 	isPaused bool         // a slave has said in its hello that it has paused its copy
 	expects  int          // the number of slaves that the options of a slave ask for
 	since    int64        // clock time at which it began
+	// hasSamePeers is set if a slave has the list of this node: see members.go.
+	hasSamePeers bool
 
 	written atomic.Int64 // physical offset up to which a slave has the log, or a master shows it; -1: unknown
 	flushed atomic.Int64 // the same on disk

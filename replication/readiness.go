@@ -34,6 +34,8 @@ type withVoter interface {
 //     log, so it only has to follow.
 //   - With a lease, the node is also in the in-sync set, and its voter votes if it has one.
 //
+// In package cluster, no node is ready while the master removes a silent member that the list of peers lacks.
+//
 // A node that is stopping, or whose store is full or has failed, is not ready. After Close the error is [ErrClosed].
 //
 // Each call asks the master and the lease, because a node is not told that it has left the set. That takes 1.5 s at
@@ -57,6 +59,9 @@ func (n *Node) Readiness(ctx context.Context) error {
 	}
 	if err == nil && n.o.Lease != nil {
 		err = n.checkWithLease(ctx)
+	}
+	if member := n.dueRemoval(ctx, n.o.Name); err == nil && member != "" {
+		err = awaitsRemoval(member)
 	}
 	return cmp.Or(n.checkOwnState(), err) // it may have changed during the requests
 }
@@ -113,6 +118,8 @@ func (n *Node) checkWithMaster(ctx context.Context) error {
 		return fmt.Errorf("the master at %q has ended the epoch that this slave follows", p.name)
 	case slices.Contains(theirs.Lagging, n.o.Name):
 		return errors.New("this slave is catching up: its master does not count it as in sync yet")
+	case theirs.Removing != "":
+		return awaitsRemoval(theirs.Removing)
 	}
 	ctx, cancel := context.WithTimeout(ctx, readyLag)
 	defer cancel()

@@ -119,7 +119,7 @@ func TestRemoveRefuses(t *testing.T) {
 		}
 		refuses(b, "a", "only a master")
 		refuses(a, "a", "it is the master")
-		refuses(a, "b", "it is connected")
+		refuses(a, "b", "lower the number")
 		refuses(a, "x", `the other nodes are: "b"`)
 		refuses(a, "", "no such name")
 		b.stop()
@@ -127,6 +127,46 @@ func TestRemoveRefuses(t *testing.T) {
 		a.wantRemoved()
 		must(t, a.node.SetAcks(t.Context(), 0))
 		must(t, a.remove("b"))
+	})
+}
+
+func TestRunningNodeStaysOutUntilItRestarts(t *testing.T) {
+	for mode, ttl := range bothModes {
+		t.Run(mode, inBubble(func(t *testing.T) {
+			g := startGroup(t, groupOptions{size: 3, ttl: ttl, acks: 1})
+			a, b, c := g.members[0], g.members[1], g.members[2]
+			must(t, a.remove("c"))
+			a.stop()
+			a.start()
+			g.converge(a, b)
+			time.Sleep(longWait)
+			g.confirm(3)
+			c.wantFault("refused", "stays out until it is restarted")
+			if err := c.promote(true); err == nil {
+				t.Error("the removed node is promoted")
+			}
+			master := g.converge(a, b)
+			if master.wantRemoved("c"); c.node.Status().Written == master.node.Status().Written {
+				t.Error("the removed node has copied the log")
+			}
+			c.stop()
+			c.start()
+			g.converge(a, b, c).wantRemoved()
+		}))
+	}
+}
+
+// Only the master and the running node have the last confirmed messages.
+func TestRunningNodeLeavesNoConfirmedMessageBehind(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		g := startGroup(t, groupOptions{size: 3, acks: 1, deadAfter: time.Minute})
+		a, b := g.members[0], g.members[1]
+		a.setPath(b, memnet.Fault{Delay: 5 * time.Second})
+		g.confirm(5)
+		must(t, a.remove("c"))
+		a.kill()
+		must(t, b.promote(false))
+		b.wantConfirmed()
 	})
 }
 

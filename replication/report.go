@@ -99,7 +99,7 @@ func checkReport(r *core.Report) error {
 		return fmt.Errorf("%w: a report with the role %d and the evidence %d", errWire, r.Role, r.Evidence)
 	case len(r.Aliases) > core.MaxAliases:
 		return fmt.Errorf("%w: a report with %d former names", errWire, len(r.Aliases))
-	case len(r.Member.Name) > maxName || len(r.Master) > maxName:
+	case max(len(r.Member.Name), len(r.Master), len(r.Run)) > maxName:
 		return fmt.Errorf("%w: a report with a name or address of more than %d bytes", errWire, maxName)
 	}
 	return cmp.Or(checkTerms(r.Log.Epochs, r.Term), checkSlaves(r.Slaves), checkRemovals(&r.Removals))

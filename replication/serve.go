@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"net"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -82,7 +83,7 @@ func (n *Node) serveWarmlog(l *link) error {
 	}
 	p := newPeer(them.Name, l.conn.RemoteAddr().String(), Warmlog)
 	p.id, p.process, p.close, p.isFull, p.expects = them.ID, them.Process, l.conn.Close, them.Full, them.Acks
-	p.isPaused, p.hurry = them.Paused, l.hurry
+	p.isPaused, p.hurry, p.hasSamePeers = them.Paused, l.hurry, slices.Equal(them.Peers, n.peers())
 	if host, port, err := net.SplitHostPort(them.Address); err == nil {
 		p.serves = net.JoinHostPort(cmp.Or(host, p.host()), port)
 	}
@@ -113,9 +114,13 @@ func (s *server) serve() error {
 		return failed
 	case s.them.Wants == wantsReport:
 		ours := n.driver.view().report
+		ours.Removing = n.dueRemoval(ctx, s.them.Name)
 		w := welcome{Name: n.o.Name, End: ours.Log.End, Version: wireVersion, KnowsArchives: true, Report: &ours}
 		return s.link.sendJSON(kindWelcome, w)
 	case s.them.Purpose == toFollow:
+		if err := n.admitRun(report.Run); err != nil {
+			return err
+		}
 		return n.during(true, s.serveSlave)
 	}
 	return n.during(false, s.serveMissing)

@@ -20,6 +20,8 @@ type VotingLease interface {
 
 // Voter is a voter of a [VotingLease].
 type Voter struct {
+	// ID belongs to its state, and not to its address. It is empty for a listed voter that has never answered.
+	ID      string
 	Address string
 	// Node is the name of the node beside it. It is empty for an arbiter, and for a voter that has never answered.
 	Node string

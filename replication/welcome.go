@@ -26,7 +26,7 @@ func (n *Node) introduce(l *link, why purpose, what want) (nonce []byte, err err
 		versions: spoken, KnowsArchives: true, Purpose: why, Cluster: n.o.Cluster, Name: n.o.Name, ID: st.ID,
 		Process: process, Address: n.advertised(), SegmentSize: size, Min: ends.Min, End: ends.Written,
 		Epochs: st.Epochs, Wants: what, DeadAfter: n.o.DeadAfter, Report: &report, Full: n.isFull(),
-		Acks: max(n.o.ExpectedAcks, 0), Origin: n.leaseOrigin(),
+		Acks: max(n.o.ExpectedAcks, 0), Peers: n.peers(), Origin: n.leaseOrigin(),
 	}
 	// While retention is paused, a slave keeps all segments, so it copies all. A node that is about to lead still takes
 	// the short copy, because the whole group waits for it.

@@ -195,7 +195,8 @@ func (c *nodeClient) promote(force bool) error {
 }
 
 func (c *nodeClient) removeNode(name string) error {
-	_, err := c.change(operate.Request{Op: operate.RemoveNode, Node: name}, "warmlog status lists the slaves")
+	answer, err := c.change(operate.Request{Op: operate.RemoveNode, Node: name}, "warmlog status lists the slaves")
+	c.standsForMaster = answer.State == nil // a node that has removed itself has no master
 	return err
 }
 

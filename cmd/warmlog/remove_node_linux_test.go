@@ -1,8 +1,13 @@
 package main
 
 import (
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/warmlog/warmlog/internal/node/groupstate"
+	"github.com/warmlog/warmlog/internal/testing/long"
+	"github.com/warmlog/warmlog/internal/testing/storetest"
 )
 
 func TestRemoveNodeLetsAPromotionSucceed(t *testing.T) {
@@ -12,8 +17,7 @@ func TestRemoveNodeLetsAPromotionSucceed(t *testing.T) {
 	gone, _ := serveMember(t, t.TempDir(), "--broker-id", "2", "--master-ha", first.HA)
 	awaitStatus(t, first, `(?s)broker-1.*broker-2`)
 	awaitStatus(t, second, `(?s)follows.*`+first.Address)
-	wantRefused(t, exitFailed, "is connected", at(first.Address, "remove-node broker-2")...)
-	wantRefused(t, exitFailed, "is connected", at(second.Address, "remove-node broker-2")...)
+	wantRefused(t, exitFailed, "it is the master", at(second.Address, "remove-node broker-0")...)
 	wantRefused(t, exitFailed, "no such name", at(first.Address, "remove-node broker-3")...)
 
 	gone.kill()
@@ -22,4 +26,55 @@ func TestRemoveNodeLetsAPromotionSucceed(t *testing.T) {
 	}
 	master.kill()
 	good(t, at(second.Address, "promote")...)
+}
+
+// startPeers starts brokers with --self, and returns them with their master first.
+func startPeers(t *testing.T, ids ...int) (*votingGroup, []*machine) {
+	g := newVotingGroup(t, ids...)
+	for _, m := range g.machines {
+		m.voter = m.ha
+		g.startPeer(m)
+	}
+	master := g.awaitMaster(len(ids))
+	g.send(master)
+	g.awaitMembers(g.machines...)
+	i := slices.Index(g.machines, master)
+	return g, slices.Concat(g.machines[i:], g.machines[:i])
+}
+
+func TestRemoveNodeShrinksRunningBrokersToOne(t *testing.T) {
+	long.Slow(t)
+	t.Parallel()
+	g, all := startPeers(t, 1, 2, 3)
+	for len(all) > 1 {
+		master := g.awaitMaster(len(all))
+		asked := all[len(all)-1]
+		good(t, "remove-node", master.ha, "--broker", asked.listen, patient)
+		master.kill()
+		all = slices.DeleteFunc(all, func(m *machine) bool { return m == master })
+		g.awaitMembers(all...)
+	}
+	g.wantMessages(all...)
+}
+
+func TestRemoveNodeAtABrokerWithoutAMajorityNamesTheRecovery(t *testing.T) {
+	long.Slow(t)
+	t.Parallel()
+	_, pair := startPeers(t, 1, 2)
+	pair[0].kill()
+	wantRefused(t, exitFailed, "voters recover", "remove-node", pair[0].ha, "--broker", pair[1].listen, patient)
+}
+
+func TestRemoveNodeWorksAtTheNodeThatLeaves(t *testing.T) {
+	long.Slow(t)
+	t.Parallel()
+	all := embedCluster(t)
+	master := all[0]
+	s := lines[groupstate.State](t, master.run("remove-node "+master.address+" --json"))[0]
+	if s.Role != groupstate.Slave || !strings.Contains(s.State, "is removed") {
+		t.Errorf("the state of the removed node is %+v", s)
+	}
+	storetest.Must(t, master.Close())
+	storetest.Must(t, all[1].Close())
+	all[2].refuses("remove-node "+all[1].address, "voters recover")
 }

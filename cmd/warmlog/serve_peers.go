@@ -10,7 +10,6 @@ import (
 	"github.com/warmlog/warmlog/internal/broker/wiring"
 	"github.com/warmlog/warmlog/internal/node/peers"
 	"github.com/warmlog/warmlog/replication"
-	"github.com/warmlog/warmlog/replication/raftlease"
 )
 
 // peerFlags are the short form of a group of brokers that elect their master, as in package cluster.
@@ -69,14 +68,6 @@ func brokerIDOf(address string) int64 {
 	return 1 + int64(crc32.ChecksumIEEE([]byte(address))%ids)
 }
 
-// peerLease is the lease of a broker with --self. Its Close also closes the shared port.
-type peerLease struct {
-	*raftlease.Lease
-	member *peers.Member
-}
-
-func (l peerLease) Close() error { return l.member.Close() }
-
 // openPeers opens the port and the voter of a broker with --self, and adds them to its options.
 func (f *leaseFlags) openPeers(o *broker.Options, u leaseUser) (openLease, error) {
 	r := replication.Options{Cluster: u.cluster, Listen: o.HA, Security: u.security}
@@ -86,5 +77,5 @@ func (f *leaseFlags) openPeers(o *broker.Options, u leaseUser) (openLease, error
 	}
 	o.HAAddress, o.Security, o.Init, o.Replicas = r.Address, r.Security, r.Init, r.Replicas
 	wiring.SetNetwork(o, r.Network)
-	return peerLease{member.Lease, member}, nil
+	return member, nil
 }

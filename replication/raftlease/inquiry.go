@@ -75,7 +75,7 @@ func (l *Lease) Advertise(address string) {
 func (l *Lease) KnownVoters() (all []replication.Voter) {
 	seen := l.book.look()
 	for _, v := range seen.voters() {
-		one := replication.Voter{Address: v.Address, Votes: v.Votes, Leads: v.Leads, Answers: v.Answers}
+		one := replication.Voter{ID: v.ID, Address: v.Address, Votes: v.Votes, Leads: v.Leads, Answers: v.Answers}
 		for _, s := range seen { // a silent voter keeps its last card
 			if s.card != nil && string(s.card.ID) == v.ID {
 				one.Node, one.NodeAddress, one.Arbiter = s.card.Node, s.card.NodeAddress, s.card.Node == ""

@@ -93,10 +93,12 @@ func (l List) Listen() string {
 	return l.Self
 }
 
-// Member has the port and the voter of a node.
+// Member has the port and the voter of a node. It is the lease of that node, whose method Peers tells package
+// replication that node and voter are one member.
 type Member struct {
-	Lease *raftlease.Lease
+	*raftlease.Lease
 
+	peers   []string
 	port    *port.Port
 	stop    context.CancelFunc
 	running sync.WaitGroup
@@ -111,7 +113,7 @@ func Open(dir string, list List, o *replication.Options, ttl time.Duration, logg
 	if err != nil {
 		return nil, err
 	}
-	m := &Member{}
+	m := &Member{peers: slices.Sorted(slices.Values(list.All))}
 	if m.port, err = port.Listen(o.Network, o.Listen, o.TLS); err != nil {
 		return nil, err
 	}
@@ -122,24 +124,28 @@ func Open(dir string, list List, o *replication.Options, ttl time.Duration, logg
 	if err != nil {
 		return nil, errors.Join(err, m.port.Close())
 	}
-	o.Lease, o.Network, o.Init, o.Replicas = m.Lease, m.port.Node, true, list.All
+	o.Lease, o.Network, o.Init, o.Replicas = m, m.port.Node, true, list.All
 	ctx, stop := context.WithCancel(context.Background())
 	m.stop, m.close = stop, sync.OnceValue(m.shutDown)
 	m.running.Go(func() { m.admitVoters(ctx, list) })
 	return m, nil
 }
 
+// Peers returns the addresses of all nodes, in ascending order.
+func (m *Member) Peers() []string { return m.peers }
+
 // admitVoters gives a vote to each listed node that runs without one, until ctx ends. So a longer list grows the group.
-// Only a member does that, or a node with a wrong list could add itself.
+// Only a member does that, or a node with a wrong list could add itself. A node that was removed has left its voter
+// behind like an arbiter, so that gets no vote.
 func (m *Member) admitVoters(ctx context.Context, list List) {
 	for wake.Pause(ctx, time.Second) {
-		voters := m.Lease.KnownVoters()
+		voters := m.KnownVoters()
 		isMember := slices.ContainsFunc(voters, func(v replication.Voter) bool {
 			return v.Address == list.Self && v.Answers && v.Votes
 		})
 		for _, v := range voters {
-			if isMember && v.Answers && !v.Votes && slices.Contains(list.All, v.Address) {
-				_ = m.Lease.AddVoter(ctx, v.Address) // the next round tries again, and the lease reports a fault
+			if isMember && v.Answers && !v.Votes && !v.Arbiter && slices.Contains(list.All, v.Address) {
+				_ = m.AddVoter(ctx, v.Address) // the next round tries again, and the lease reports a fault
 			}
 		}
 	}

@@ -3,14 +3,12 @@ package router
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/warmlog/warmlog/consumequeue"
 	"github.com/warmlog/warmlog/internal/store/sources"
 	"github.com/warmlog/warmlog/progress"
-	"github.com/warmlog/warmlog/replication"
 )
 
 // LossOf returns the messages that only an absent node has, by topic and queue, including the corrupt ones that wait
@@ -102,20 +100,9 @@ func (r *Router) GiveUp(ctx context.Context, name string, lags []progress.Lag) (
 
 // Remove removes a node from the group at a master, unless readers depend on it.
 func (r *Router) Remove(ctx context.Context, node string) error {
-	name := r.parts.Replication.NameOfNode(node)
 	r.refreshSources()
-	isSource := slices.ContainsFunc(r.Sources(), func(n sources.Node) bool { return n.Name == name })
-	if isSource && name != r.options.Name {
-		return fmt.Errorf("%w: %q may have the only copy of older messages: stop it, and give it up with "+
-			"Node.GiveUpSource",
-			replication.ErrNotRemovable, name)
-	}
-	if err := r.replication.Remove(ctx, node); err != nil {
-		return err
-	}
-	r.sources.Remove(name)
-	r.announce()
-	return nil
+	defer r.announce()
+	return r.replication.Remove(ctx, node)
 }
 
 // Sources returns the sources of the group by name, which can include this node.

@@ -17,8 +17,13 @@ type Replication interface {
 	StoreID() string
 	// FormerNames returns the names that this store has had, and not those of a store that it is a copy of.
 	FormerNames() []string
-	// NameOfNode returns the name of the other node with a name or an address, or else its argument.
+	// NameOfNode returns the name of the node with a name or an address, or else its argument.
 	NameOfNode(node string) string
+	// CheckRemoval returns an error if no majority of the voters answers. A master also checks that neither readers nor
+	// that majority depend on the node with a name or an address.
+	CheckRemoval(ctx context.Context, node string) error
+	// AwaitOwnRemoval waits until this node is removed, also from the voters. The error is that of ctx.
+	AwaitOwnRemoval(ctx context.Context) error
 
 	// Supplier returns the slave with a name as a source of records, or nil if it has no connection for fetches.
 	Supplier(name string) remote.Supplier

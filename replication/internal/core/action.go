@@ -82,6 +82,11 @@ type (
 		action
 		Slaves map[string]string
 	}
+	// Disconnect ends the connection of the slave with a name.
+	Disconnect struct {
+		action
+		Name string
+	}
 	// Acquire requests the lease, for a term above Epoch, if its state still has a revision. With Replace, the node
 	// becomes the only member of the in-sync set.
 	Acquire struct {

@@ -122,7 +122,7 @@ func (c *Core) shouldStand() bool {
 	switch {
 	case !c.isVacant() || c.now < e.next || c.resume != 0 || c.leaving != nil || c.seen.Failed != nil:
 		return false
-	case e.acquiring || e.releasing || e.handedOver:
+	case e.acquiring || e.releasing || e.handedOver || c.isOut():
 		return false
 	case c.seen.Linked && c.isBoundByPromise() && c.now-e.vacant < c.grace():
 		return false // the leader goes on by the promises, and may get the lease again

@@ -128,8 +128,12 @@ type (
 	Demote struct{}
 	// HandOver asks an elected leader to let another member lead.
 	HandOver struct{}
-	// Remove asks a leader to remove the node with a name or an address from the group.
-	Remove struct{ Node string }
+	// Remove asks a leader to remove the node with a name or an address from the group. With IfSilent it refuses a node
+	// that is connected, and one that only seemed to be gone returns with its next connection.
+	Remove struct {
+		Node     string
+		IfSilent bool
+	}
 	// Leave prepares the node for its end.
 	Leave struct{}
 	// Closed tells that the node has ended, and that its whole log is on disk.

@@ -133,12 +133,15 @@ func (c *Core) dropAliases() {
 type identity struct {
 	Member
 	aliases []Alias
+	run     string
 	heard   Time
 	// isExtra is set if the store has a former name, was new to this node, and has replaced no known name so far.
 	isExtra bool
 }
 
-func (r *Report) identity() identity { return identity{Member: r.Member, aliases: r.Aliases} }
+func (r *Report) identity() identity {
+	return identity{Member: r.Member, aliases: r.Aliases, run: r.Run}
+}
 
 func (c *Core) identity() identity { return identity{Member: c.self(), aliases: c.state.Aliases} }
 

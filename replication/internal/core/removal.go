@@ -19,6 +19,9 @@ import (
 //     promotion needs an answer from each node.
 //
 // The list travels in each report and each welcome, and each node saves the latest one.
+//
+// A running node would return with its next connection. So the list also names the run in which it was last heard, and
+// only a later run returns. The leader ends the connection of such a node before it applies the first rule.
 
 // Removals lists the nodes that an operator has removed from the group. A list is replaced, and never changed.
 type Removals struct {
@@ -32,6 +35,8 @@ type Removals struct {
 type Removed struct {
 	Name      string   `json:"name,omitempty"` // empty: it has never answered
 	Addresses []string `json:"addresses,omitempty"`
+	// Run is the Config.Run in which it stays out; empty: it returns with its next connection.
+	Run string `json:"run,omitempty"`
 	// Returns is set once it has connected again. It counts from then on, but does not follow yet.
 	Returns bool `json:"returns,omitempty"`
 }
@@ -63,6 +68,21 @@ func (r *Removals) has(name, address string) bool {
 	})
 }
 
+// Bars reports whether the node with a Config.Run was removed during that run.
+func (r *Removals) Bars(run string) bool {
+	return run != "" && slices.ContainsFunc(r.Nodes, func(one Removed) bool { return one.Run == run })
+}
+
+// LabelAt returns the label of the removed node that had an address, or nothing.
+func (r *Removals) LabelAt(address string) string {
+	for _, one := range r.Nodes {
+		if slices.Contains(one.Addresses, address) {
+			return one.label()
+		}
+	}
+	return ""
+}
+
 // Labels returns the names of the nodes, and the addresses of those without a name.
 func (r *Removals) Labels() (all []string) {
 	for _, one := range r.Nodes {
@@ -84,10 +104,38 @@ func (c *Core) isAlone() bool {
 
 // learnRemovals saves the list of another node if it is a later one. An empty list can only replace one that is not.
 func (c *Core) learnRemovals(theirs Removals) {
+	wasOut := c.isOut()
 	if s := &c.state; theirs.after(&s.Removals) && theirs.Changes+s.Removals.Changes > 0 {
 		s.Removals = theirs
 		c.save()
 	}
+	// A node can also be in again, if the next leader has never learnt of the removal.
+	if c.isOut() != wasOut {
+		c.stepDown(ErrRemoved)
+		c.follow(c.link.address)
+	}
+}
+
+// ErrRemoved is the reason why a node neither follows nor takes over.
+var ErrRemoved = fmt.Errorf("%w: the node is removed from its group, and stays out until it is restarted", ErrRefused)
+
+// isOut reports whether this node was removed while it ran.
+func (c *Core) isOut() bool { return c.state.Removals.Bars(c.config.Run) }
+
+// runOf returns the run in which another node was last heard, or nothing. Release 0.8 tells none.
+func (c *Core) runOf(name string) string {
+	if i := slices.IndexFunc(c.met, func(i identity) bool { return i.Name == name }); i >= 0 {
+		return c.met[i].run
+	}
+	return ""
+}
+
+// departing returns the run of the node that must not connect while its removal is under way, or nothing.
+func (c *Core) departing() string {
+	if r := c.removal; r != nil && r.dropped != longAgo {
+		return r.node.Run
+	}
+	return ""
 }
 
 // setRemoved changes the list at the leader. Earlier answers of the other nodes tell nothing about the new one.
@@ -119,6 +167,9 @@ type removal struct {
 	lead  *leadership
 	since Time
 	mark  int64 // the end of the log when the node was first found disconnected; -1: it is connected
+	// ifSilent is as in the request. dropped is when the leader has last ended the connection of the node.
+	ifSilent bool
+	dropped  Time
 	// isSaved is set once the list has the node. witnesses are the slaves that were connected then.
 	isSaved   bool
 	witnesses []Member
@@ -137,7 +188,7 @@ func (e Remove) apply(c *Core) {
 	case !isKnown:
 		c.finishRemoval(fmt.Errorf("%w; the other nodes are: %s", ErrUnknownNode, c.describeOthers()))
 	default:
-		c.removal = &removal{node: node, lead: c.lead, since: c.now, mark: -1}
+		c.removal = &removal{node: node, lead: c.lead, since: c.now, mark: -1, ifSilent: e.IfSilent, dropped: longAgo}
 	}
 }
 
@@ -221,16 +272,18 @@ func (c *Core) advanceRemoval() {
 // saveRemoval adds the node to the list, or returns why it cannot yet.
 func (c *Core) saveRemoval() error {
 	r, s := c.removal, &c.state
-	if c.isConnected(r.node) {
-		r.mark = -1
-		return fmt.Errorf("%w: it is connected; stop it first", ErrNotRemovable)
+	if !r.ifSilent {
+		r.node.Run = c.runOf(r.node.Name)
 	}
-	if r.mark < 0 {
-		r.mark = c.seen.End
+	if err := c.checkRunning(); err != nil {
+		return err
 	}
 	var slaves []Member
 	holders := 0
 	for _, slave := range c.seen.Slaves {
+		if c.mayBe(r.node, slave.Member) {
+			continue
+		}
 		slaves = append(slaves, slave.Member)
 		if slave.Held >= r.mark {
 			holders++
@@ -244,6 +297,12 @@ func (c *Core) saveRemoval() error {
 	case len(slaves) < acks:
 		return fmt.Errorf("%w: a message needs %d slaves, and only %d others are connected: start another one, "+
 			"or lower the number with Node.SetAcks", ErrNotRemovable, acks, len(slaves))
+	case r.mark < 0:
+		if c.now-r.dropped >= patience {
+			r.dropped = c.now
+			c.do(Disconnect{Name: r.node.Name})
+		}
+		return errors.New("it is still connected: stop it, and repeat the removal")
 	case holders < acks:
 		return fmt.Errorf("it may have confirmed messages that only %d of %d other slaves have: "+
 			"repeat the removal when they have caught up", holders, acks)
@@ -259,7 +318,24 @@ func (c *Core) saveRemoval() error {
 	}
 	r.isSaved, r.witnesses = true, slaves
 	isOld := func(one Removed) bool { return one.label() == r.node.label() }
+	if i := slices.IndexFunc(s.Removals.Nodes, isOld); i >= 0 { // an earlier leader may have heard the node
+		r.node.Run = cmp.Or(r.node.Run, s.Removals.Nodes[i].Run)
+	}
 	c.setRemoved(append(slices.DeleteFunc(slices.Clone(s.Removals.Nodes), isOld), r.node))
+	return nil
+}
+
+// checkRunning updates the mark of a removal. It returns an error if the node is connected, and could not be kept out.
+func (c *Core) checkRunning() error {
+	switch r := c.removal; {
+	case c.isConnected(r.node) && r.node.Run == "":
+		r.mark = -1
+		return fmt.Errorf("%w: it is connected; stop it first", ErrNotRemovable)
+	case c.isConnected(r.node):
+		r.mark = -1
+	case r.mark < 0:
+		r.mark = c.seen.End
+	}
 	return nil
 }
 
@@ -285,7 +361,9 @@ func (c *Core) spreadRemoval() (awaited error) {
 func (c *Core) advanceReturns() {
 	nodes := c.state.Removals.Nodes
 	for i, node := range nodes {
-		isBack := node.is(c.self()) || c.isConnected(node)
+		isBack := node.is(c.self()) || slices.ContainsFunc(c.seen.Slaves, func(s Slave) bool {
+			return c.mayBe(node, s.Member) && !c.state.Removals.Bars(c.runOf(s.Name))
+		})
 		switch {
 		case isBack && !node.Returns:
 			nodes = slices.Clone(nodes)

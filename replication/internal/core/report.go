@@ -48,6 +48,7 @@ type Report struct {
 	Role     Role     `json:"role"`
 	Log      History  `json:"log"`
 	Evidence Evidence `json:"evidence"`
+	Run      string   `json:"run,omitempty"` // as in Config
 
 	Term Term `json:"term,omitzero"`
 	// Prior is the term that the node knew before Term, or Term if it has been restarted since.
@@ -82,6 +83,8 @@ type Report struct {
 	Leaving bool `json:"leaving,omitempty"` // it is being closed
 	// Lagging are the names in the in-sync set of a leader that could not replace it now.
 	Lagging []string `json:"lagging,omitempty"`
+	// Removing is a silent member that a leader has to remove before any node is ready. Only the driver sets it.
+	Removing string `json:"removing,omitempty"`
 }
 
 // owner returns the address of the node that has the term of a report, or an empty string.
@@ -100,7 +103,7 @@ func (c *Core) Report() Report {
 		leader = s.Leader.Name
 	}
 	return Report{
-		Member: c.self(), Role: c.role, Log: c.history(), Evidence: c.evidence,
+		Member: c.self(), Role: c.role, Log: c.history(), Evidence: c.evidence, Run: c.config.Run,
 		Term: c.state.Term, Prior: c.prior, Led: c.state.Led,
 		Master: cmp.Or(c.state.Master, c.link.accepted), Acks: c.state.Policy.Acks, Restore: c.state.Policy.Restore,
 		AcksChanged: c.state.Policy.Changed, AcksSource: s.Policy.Source, AcksEpoch: c.state.AcksEpoch,

@@ -27,6 +27,8 @@ type Status struct {
 	LacksSuccessor bool
 	// KnowsOthers is set if the options or the state name another node that was not removed.
 	KnowsOthers bool
+	// Departing is the Config.Run of a node that must not follow, because this leader is removing it.
+	Departing string
 }
 
 // Status returns the current status.
@@ -50,7 +52,7 @@ func (c *Core) Status() Status {
 	case l != nil && !l.open:
 		s.Waiting = "the in-sync set does not have the whole log yet"
 	}
-	s.LacksSuccessor, s.ReplacedDefault = c.lacksSuccessor(), c.replacedDefault()
+	s.LacksSuccessor, s.ReplacedDefault, s.Departing = c.lacksSuccessor(), c.replacedDefault(), c.departing()
 	s.KnowsOthers = slices.ContainsFunc(c.contacts, func(k contact) bool {
 		return k.name != c.config.Name && !c.state.Removals.has(k.name, k.address)
 	})

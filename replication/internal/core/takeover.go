@@ -80,6 +80,8 @@ func (p Promote) apply(c *Core) {
 	switch {
 	case c.leaving != nil:
 		c.finishPromotion(ErrClosed)
+	case c.isOut():
+		c.finishPromotion(ErrRemoved)
 	case c.lead != nil && c.lead.isDisputed() && p.Force:
 		c.overrule()
 	case c.lead != nil || c.role == Candidate && !c.config.Elected && !p.Force:

@@ -37,7 +37,8 @@ func (p *process) greet(c *connection) {
 		})
 		return
 	}
-	if !p.leads {
+	removals := p.core.Report().Removals
+	if !p.leads || removals.Bars(c.hello.Run) || c.hello.Run == p.core.Status().Departing {
 		p.drop(c, &refusal{report: p.core.Report(), follows: cmp.Or(p.named, p.configured)})
 		return
 	}

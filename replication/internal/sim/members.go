@@ -86,12 +86,15 @@ func (n *node) remove() {
 		other.sufferFor(&other.slow, 2*deadAfter)
 		w.runFor(deadAfter)
 	}
-	if n.process != nil {
+	if n.process != nil && w.chance(2) { // else it is removed while it runs, and returns with its restart
 		n.process.kill(true)
 	}
 	w.runFor(tickInterval)
 	master.run(func() { master.remove(n.name) })
 	w.runFor(w.between(0, deadAfter/2))
+	if n.process != nil {
+		n.process.kill(true)
+	}
 	if other == n || other == master.node || w.chance(3) {
 		w.healAfter(w.duration(), func() { n.start(false) })
 		return

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/warmlog/warmlog/replication/internal/core"
@@ -262,6 +263,10 @@ func (p *process) begin(a core.Action) {
 		p.asks = append(p.asks, a)
 	case core.Copy:
 		p.after(0, func() { p.copyFrom(a.Address, a.Log) })
+	case core.Disconnect:
+		if i := slices.IndexFunc(p.slaves, func(c *connection) bool { return c.Name == a.Name }); i >= 0 {
+			p.drop(p.slaves[i], nil)
+		}
 	case core.Share:
 		p.share(a.Slaves)
 	case core.Done:
