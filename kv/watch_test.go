@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"strings"
 	"testing"
 
 	"github.com/warmlog/warmlog"
@@ -305,7 +306,7 @@ func TestWatchSkipsNoDropAmongMoreTablesThanASummaryHolds(t *testing.T) {
 	quiet := &fixture{t: t, Table: open(t, f.store, "quiet")}
 	quietVersion, version := quiet.set("ann", "1"), f.set("ann", "1")
 	must(t, f.Drop(t.Context()))
-	for i := range 150 {
+	for i := range 300 {
 		other := open(t, f.store, fmt.Sprint(i))
 		f.put(other.SetMessage("k", nil, kv.Any))
 		must(t, other.Drop(t.Context()))
@@ -314,4 +315,19 @@ func TestWatchSkipsNoDropAmongMoreTablesThanASummaryHolds(t *testing.T) {
 	f.pass()
 	f.watch(t.Context(), "", version).ends(kv.ErrTooOld)
 	quiet.watch(t.Context(), "", quietVersion).gets(kv.CaughtUp, "", "")
+}
+
+func TestLargestValueIsCopiedBesideTheSummaryOfManyTables(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, warmlog.Options{Retention: warmlog.Retention{MaxBytes: 8 * segment}})
+	want := held{strings.Repeat("x", segment-1000), 0}
+	want.version = f.set("large", want.value)
+	for i := range 50 {
+		f.put(open(t, f.store, fmt.Sprint(i)).SetMessage("k", nil, kv.Any))
+	}
+	f.fill(12)
+	if f.retain(); f.logMin() < int64(want.version) {
+		t.Errorf("the value keeps its segment: %v", f.store.Health())
+	}
+	f.reads("large", want)
 }

@@ -36,6 +36,9 @@ const (
 	maxRounds = 4
 )
 
+// batchBytes is maxBatch for the segments of this log.
+func (all *Tables) batchBytes() int64 { return min(maxBatch, all.log.SegmentSize()/4) }
+
 // errOvertaken refuses a batch of copies in which a key has changed since it was read.
 var errOvertaken = errors.New("a key has changed before its copy")
 
@@ -173,10 +176,15 @@ func (r *round) collect(ctx context.Context, below int64) (err error) {
 // copyBatch appends the copies of the next records, with the mark that passes them.
 func (r *round) copyBatch(ctx context.Context) error {
 	var originals []original
-	var copies []*message.Message
-	for room := min(maxBatch, r.all.log.SegmentSize()/4); len(r.due) > 0; r.due = r.due[1:] {
+	var copies, marks []*message.Message
+	room := r.all.batchBytes()
+	if r.summary != nil {
+		marks, room, r.summary = append(marks, r.summary), room-int64(len(r.summary.Body)), nil
+	}
+	for ; len(r.due) > 0; r.due = r.due[1:] {
 		o := r.due[0]
-		if room -= int64(max(o.size, deleteBytes)); room < 0 && len(copies) > 0 {
+		// A large value may fit into a segment only alone.
+		if room -= int64(max(o.size, deleteBytes)); room < 0 && len(copies)+len(marks) > 0 {
 			break
 		}
 		m, err := r.copyOf(ctx, &o)
@@ -189,10 +197,7 @@ func (r *round) copyBatch(ctx context.Context) error {
 	if len(r.due) > 0 {
 		keepPoint = min(keepPoint, r.due[0].physical)
 	}
-	marks := []*message.Message{markOf(keepPoint)}
-	if r.summary != nil {
-		marks, r.summary = slices.Insert(marks, 0, r.summary), nil
-	}
+	marks = append(marks, markOf(keepPoint))
 	for {
 		batch, err := stillLive(originals, copies)
 		if err == nil {

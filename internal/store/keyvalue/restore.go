@@ -40,7 +40,7 @@ func (all *Tables) Restore(ctx context.Context, topic string, records iter.Seq2[
 		}
 		// A hole concerns the records before its version, so that has to be a place in the new log.
 		isNewHole := err != nil
-		if isNewHole || bytes+size > min(maxBatch, all.log.SegmentSize()/4) {
+		if isNewHole || bytes+size > all.batchBytes() {
 			if err := flush(); err != nil {
 				return err
 			}

@@ -81,7 +81,7 @@ func (s *summary) add(topic string, from int64, versions ...Version) {
 
 // message returns the record of a summary, with a body of at most some bytes. It prefers the tables that exist, and
 // then the newest drops. The others count for the floor, so their watchers may have to begin again without need.
-func (s *summary) message(existing []*table, maxBytes int64) *message.Message {
+func (s *summary) message(existing []tableID, maxBytes int64) *message.Message {
 	var pairs []byte
 	floor, rest := s.floor, maps.Clone(s.changes)
 	take := func(id tableID) {
@@ -92,8 +92,8 @@ func (s *summary) message(existing []*table, maxBytes int64) *message.Message {
 			delete(rest, id)
 		}
 	}
-	for _, t := range existing {
-		take(idOf(t.topic))
+	for _, id := range existing {
+		take(id)
 	}
 	newestFirst := slices.SortedFunc(maps.Keys(rest), func(a, b tableID) int {
 		return cmp.Or(cmp.Compare(slices.Max(rest[b]), slices.Max(rest[a])), cmp.Compare(a, b))
@@ -163,9 +163,13 @@ func (all *Tables) summarize(ctx context.Context, tables []*table, end int64) (*
 		return nil, err
 	}
 	s := earlier.next(end)
+	var existing []tableID
 	for _, t := range tables {
 		t.mu.RLock()
-		s.add(t.topic, earlier.end, t.index.changes...)
+		if t.index.next > 0 { // a dropped table stays in memory for a while
+			existing = append(existing, idOf(t.topic))
+			s.add(t.topic, earlier.end, t.index.changes...)
+		}
 		t.mu.RUnlock()
 	}
 	for _, drop := range all.options.Dispatcher.Tombstones().List() {
@@ -173,5 +177,5 @@ func (all *Tables) summarize(ctx context.Context, tables []*table, end int64) (*
 			s.add(drop.Topic, earlier.end, Version(drop.Position))
 		}
 	}
-	return s.message(tables, min(maxBatch, all.log.SegmentSize()/16)), nil
+	return s.message(existing, all.batchBytes()/2), nil
 }
