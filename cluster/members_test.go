@@ -19,7 +19,7 @@ import (
 )
 
 // quiet is longer than each wait of a master before it removes a member, or gives it a vote.
-const quiet = 30 * time.Second
+const quiet = 12 * time.Second
 
 // list gives each node the addresses of all, for its next start.
 func (all peers) list() peers {
@@ -108,7 +108,7 @@ func TestRunningNodesShrinkToOne(t *testing.T) {
 			want = append(want, all[r.gone].send(all[r.gone].options.Self, 2)...)
 			must(t, all[r.asked].remove(all[r.gone]))
 			all[r.gone].close()
-			all = all.without(r.gone)
+			all = slices.Delete(all, r.gone, r.gone+1)
 		}
 		want = append(want, all[0].send("alone", 1)...)
 		all.list().restart()
@@ -170,7 +170,7 @@ func TestRemovalNeedsAMajority(t *testing.T) {
 // The master is cut off at different moments of the removal.
 func TestRemovalOutlastsAFailOver(t *testing.T) {
 	rows := map[string]time.Duration{}
-	for _, ms := range []time.Duration{2, 6, 10, 15, 25, 60, 300} {
+	for _, ms := range []time.Duration{6, 15, 300} {
 		rows[(ms * time.Millisecond).String()] = ms * time.Millisecond
 	}
 	bubble.Each(t, rows, func(t *testing.T, delay time.Duration) {

@@ -196,6 +196,7 @@
 //	encryption.go                      how a secret begins TLS
 //	evidence.go                        what the machine shows about the log: its files, its mount, failed syncs
 //	acks.go, removal.go                changes of the number of slaves; the removal of a node
+//	members.go, member_voters.go       the members of a group of peers, each of which is a node with a voter
 //	compare.go, corrupt.go, donor.go   the repair of corrupt records from another node
 //	supply.go, ticket.go               the connection on which a master fetches records from a slave
 //	calls.go                           the connections for forwarded calls, and for the tool

@@ -57,6 +57,8 @@ var drills = []drill{
 	{"absent-source", drillAbsentSource, func(r *run) bool { return r.limits.source != nil }},
 	{"absent-donor", drillAbsentDonor, func(r *run) bool { return r.limits.source != nil }},
 	{"no-etcd", drillNoEtcd, (*run).hasEtcd},
+	{"removed-peer", drillRemovedPeer, (*run).mayBePeers},
+	{"lost-peer", drillLostPeer, (*run).mayBePeers},
 	{"replaced-voter", drillReplacedVoter, func(r *run) bool { return r.hasVoters }},
 	{"restored-voters", drillRestoredVoters, func(r *run) bool { return r.hasVoters }},
 	{"restored-voters", drillRestoredVoters, func(r *run) bool { return r.hasVoters }},

@@ -20,6 +20,7 @@ import (
 	"github.com/warmlog/warmlog/getmessage"
 	"github.com/warmlog/warmlog/internal/base/fsutil"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/node/peers"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/logtest"
 	"github.com/warmlog/warmlog/internal/testing/memlease"
@@ -40,6 +41,8 @@ const threshold = 16 << 10
 type machine struct {
 	// hasRefusingPath is set if a path of the machine may have refused connections since its node got a term.
 	hasRefusingPath bool
+	// isPeer is set while its node starts as in package cluster.
+	isPeer bool
 
 	disk
 	r    *run
@@ -78,6 +81,9 @@ type process struct {
 	network   *memnet.Process
 	lease     *memlease.Client
 	voter     *checkedLease // nil unless the run has voters
+	// member and wiring are those of package peers, while the voter shares the port of the node.
+	member *peers.Member
+	wiring replication.Options
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -136,7 +142,11 @@ func (p *process) options() node.Options {
 		ro.Listen, ro.Acks, ro.DeadAfter = p.address(), r.acksOption(), r.deadAfter
 	}
 	ro.Network, ro.Secret = p.network, []byte(sharedSecret)
-	if r.hasLease() {
+	if p.member != nil {
+		ro.Address, ro.NoRocketMQ = p.wiring.Address, true
+		ro.Network, ro.Init, ro.Replicas = p.wiring.Network, p.wiring.Init, p.wiring.Replicas
+		ro.Lease = peerLease{p.voter}
+	} else if r.hasLease() {
 		ro.Lease, ro.Init = p.lease, p.machine == first && r.lastEpoch == 0
 		if r.hasVoters {
 			ro.Lease = p.voter
@@ -287,7 +297,9 @@ func (p *process) close() (err error) {
 		err = errors.Join(err, p.Close())
 		p.countCache()
 	}
-	if p.voter != nil {
+	if p.member != nil {
+		err = errors.Join(err, p.member.Close())
+	} else if p.voter != nil {
 		err = errors.Join(err, p.voter.Close())
 	}
 	p.network.Kill()

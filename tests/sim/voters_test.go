@@ -14,6 +14,7 @@ import (
 	"testing/fstest"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/node/peers"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/replication/raftlease"
 )
@@ -31,6 +32,9 @@ func (m *machine) voterDir() string { return filepath.Join(m.dir, "voter") }
 
 // openVoter starts the voter of a process. It shares the disk and the network of the node, with all their faults.
 func (p *process) openVoter() error {
+	if p.isPeer {
+		return p.openMember()
+	}
 	address := func(m *machine) string { return netip.AddrPortFrom(m.ip, 10913).String() }
 	o := raftlease.Options{Listen: address(p.machine), Dir: p.voterDir(), Logger: p.logger()}
 	for _, m := range p.r.machines {
@@ -43,6 +47,24 @@ func (p *process) openVoter() error {
 	}
 	return err
 }
+
+// openMember starts a voter at the port of its node, as package cluster does.
+func (p *process) openMember() (err error) {
+	list := peers.List{Self: p.address()}
+	for _, m := range p.r.machines {
+		list.All = append(list.All, m.address())
+	}
+	p.wiring.Network, p.wiring.Secret = p.network, []byte(sharedSecret)
+	if p.member, err = peers.Open(p.dir, list, &p.wiring, 0, p.logger()); err == nil {
+		p.voter = &checkedLease{p.member.Lease, p}
+	}
+	return err
+}
+
+// peerLease is the checkedLease of a node whose voter shares its port.
+type peerLease struct{ *checkedLease }
+
+func (l peerLease) Peers() []string { return l.p.member.Peers() }
 
 // grant is the latest term that the voters have granted.
 type grant struct {
