@@ -2,15 +2,24 @@ package raftlease
 
 import (
 	"fmt"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 )
 
-// failedFile is on a disk that refuses all writes.
-type failedFile struct{ stateFile }
+// failedFile is on a disk that refuses all writes until it is repaired.
+type failedFile struct {
+	stateFile
+	isRepaired *atomic.Bool
+}
 
-func (failedFile) Write(*saved) error { return syscall.EIO }
+func (f failedFile) Write(content *saved) error {
+	if !f.isRepaired.Load() {
+		return syscall.EIO
+	}
+	return f.stateFile.Write(content)
+}
 
 // The disk of the master also has its voter, which leads the others and cannot store the release.
 func TestMasterWithAFailedDiskIsReplacedWithoutATimeout(t *testing.T) {
@@ -20,8 +29,9 @@ func TestMasterWithAFailedDiskIsReplacedWithoutATimeout(t *testing.T) {
 				withMaster(t, voters, func(t *testing.T, r *rig, master *host, k *renewal) {
 					time.Sleep(phase)
 					k.stop()
-					master.wrapFile(func(f stateFile) stateFile { return failedFile{f} })
-					defer master.wrapFile(func(f stateFile) stateFile { return f.(failedFile).stateFile })
+					var isRepaired atomic.Bool
+					defer isRepaired.Store(true)
+					master.wrapFile(func(f stateFile) stateFile { return failedFile{f, &isRepaired} })
 					began := time.Now()
 					must(t, master.Release(t.Context(), k.term))
 					r.except(master)[0].succeed()
