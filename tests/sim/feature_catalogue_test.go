@@ -206,7 +206,14 @@ func (c *catalogue) fail(rule, name, format string, args ...any) {
 }
 
 // isKept reports whether the group must not lose a version.
-func (c *catalogue) isKept(v *version) bool { return v.confirmed.isSafe() }
+//
+// A slave that starts over skips a part of the log, and gets the topics beside it. If its promotion is forced before
+// they arrive, it lacks the changes in that part, although its log ends later. It must report that as ages-unknown.
+func (c *catalogue) isKept(v *version) bool {
+	at := v.confirmed
+	hasSkipped := func(g *reign) bool { return g.from.After(at.Time) && at.end <= g.skipsTopics }
+	return at.isSafe() && (!c.r.mayLose(at.Time) || !slices.ContainsFunc(c.r.reigns, hasSkipped))
+}
 
 // successor returns a version that has replaced another one for sure before a time, or nil.
 func (c *catalogue) successor(name string, old *version, before time.Time) *version {

@@ -4,10 +4,12 @@ package sim_test
 
 import (
 	"math"
+	"os"
 	"slices"
 	"time"
 
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/files/positions"
 	"github.com/warmlog/warmlog/internal/store/parts"
 )
@@ -32,6 +34,8 @@ type reign struct {
 	isClosed bool
 	// hasEndedFull is set if the disk may have had no space for the progress that the master had in memory.
 	hasEndedFull bool
+	// skipsTopics is the first offset of its log if it has begun with the condition ages-unknown, and otherwise 0.
+	skipsTopics int64
 	// base is the end of the log that it has inherited. transcript is nil unless the run has tables.
 	base       origin
 	transcript *transcript
@@ -133,6 +137,9 @@ func (m *machine) observeRole() {
 		m.reign = &reign{
 			period: period{from: m.r.observed}, machine: m, history: history, intact: math.MaxInt64,
 			start: max(parts.Of(p.Store()).Replication.AcceptedFrom(), history.Last().Start), kept: math.MaxInt64,
+		}
+		if _, err := os.Stat(layout.Store(m.dir).AgesUnknown()); err == nil {
+			m.reign.skipsTopics = parts.Of(p.Store()).Log.Min()
 		}
 		m.reign.base = p.originOf(m.reign.start)
 		m.r.addReign(m.reign)
