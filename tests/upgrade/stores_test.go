@@ -11,12 +11,14 @@ import (
 
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/getmessage"
+	"github.com/warmlog/warmlog/internal/files/consumequeue"
 	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/fixtures"
 	"github.com/warmlog/warmlog/internal/testing/logtest"
 	"github.com/warmlog/warmlog/internal/testing/storetest"
 	"github.com/warmlog/warmlog/internal/testing/waitfor"
+	"github.com/warmlog/warmlog/kv"
 	"github.com/warmlog/warmlog/message"
 	"github.com/warmlog/warmlog/replication"
 )
@@ -42,7 +44,7 @@ func wantWhole(t *testing.T, f fixture) {
 	s := open(t, f.dir(), warmlog.Options{Logger: logger})
 	maps.DeleteFunc(ends, func(q queue, _ int64) bool { return q.topic == warmlog.JournalTopic })
 	for q, end := range ends {
-		placed, err := s.Append(t.Context(), &message.Message{Topic: q.topic, QueueID: q.id, Body: []byte("new")})
+		placed, err := s.Append(t.Context(), nextMessage(t, s, q))
 		if err != nil || placed.QueueOffset != end {
 			t.Errorf("%v continues at %d, want %d: %v", q, placed.QueueOffset, end, err)
 		}
@@ -54,6 +56,17 @@ func wantWhole(t *testing.T, f fixture) {
 	if strings.Contains(log.String(), "corrupt") {
 		t.Error(log.String())
 	}
+}
+
+// nextMessage returns one that a queue accepts. That of a table takes only changes of keys.
+func nextMessage(t *testing.T, s *warmlog.Store, q queue) *message.Message {
+	name, isTable := strings.CutPrefix(q.topic, consumequeue.TablePrefix)
+	if !isTable {
+		return &message.Message{Topic: q.topic, QueueID: q.id, Body: []byte("new")}
+	}
+	table, err := kv.Open(s, name)
+	storetest.Must(t, err)
+	return table.SetMessage("new", []byte("new"), kv.Absent)
 }
 
 // Deleted topics stay deleted, and every message is printed as the release has printed it.
