@@ -21,6 +21,10 @@
 // afterwards is refused and left as it is, and its node reports the fault "refused". To go back to that volume, stop
 // all nodes, move away the directories of the others and the folder "voter" of that volume, and start them again.
 //
+// A node with an empty directory joins only a group that answers at another address of its Peers, and ignores any
+// other group that calls it. So a new group may take the address of another one's absent node, even with the same
+// secret. The other group goes on without that node, and reports it as silent.
+//
 // # Changing the group
 //
 // To add nodes, start them with empty directories and the longer list, and restart the others with that list, one by

@@ -253,6 +253,11 @@ func TestLoneNodeBecomesACluster(t *testing.T) {
 
 // openWired opens a node with separate ports for its log and its voter. The voter has the address Self.
 func (p *peer) openWired(isFirst bool) (closeAll func()) {
+	return p.openWrapped(isFirst, func(l *raftlease.Lease) replication.Lease { return l })
+}
+
+// openWrapped is openWired with a change of the lease.
+func (p *peer) openWrapped(isFirst bool, wrap func(*raftlease.Lease) replication.Lease) (closeAll func()) {
 	o := p.options.Node
 	r := &o.Replication
 	r.Secret, r.Name, r.Init = p.options.Secret, p.options.Self, isFirst
@@ -262,7 +267,7 @@ func (p *peer) openWired(isFirst bool) (closeAll func()) {
 	})
 	must(p.t, err)
 	host, _, _ := net.SplitHostPort(p.options.Self)
-	r.Listen, r.Lease, o.ClientAddress, o.Forward = host+":1", lease, host+":2", true
+	r.Listen, r.Lease, o.ClientAddress, o.Forward = host+":1", wrap(lease), host+":2", true
 	n, err := node.Open(p.t.Context(), p.dir, o)
 	must(p.t, err)
 	p.Node, closeAll = n, func() { must(p.t, errors.Join(n.Close(), lease.Close())) }
