@@ -51,7 +51,8 @@ func (a *app) nameService() *cobra.Command {
 		Use:   "nameservice",
 		Short: "Run a name service without a broker",
 		Long: `nameservice runs the name service of serve alone. Brokers register there, and clients ask it
-which brokers have a topic. Without flags it is reachable from this machine only.
+which brokers have a topic. Without flags it serves only this machine, and on Linux only its
+own account and root.
 
 Name services exchange nothing. Run two or more, and give all of them to each broker
 (--namesrv), each client and mqadmin. After a restart, the brokers register again.
@@ -91,7 +92,7 @@ func (f *nameServiceFlags) register(cmd *cobra.Command) {
 	config.Assign(cmd.Flags(), config.General)
 	f.access.register(cmd)
 	registerTrustedNetwork(cmd, &f.trusted,
-		"without --admin-file, let other machines register brokers and change routes")
+		"without --admin-file, let other machines and accounts read and change routes")
 	config.Assign(cmd.Flags(), config.Security)
 }
 

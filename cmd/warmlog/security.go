@@ -36,10 +36,10 @@ func (f *securityFlags) registerFiles(cmd *cobra.Command) {
 	flags.StringVar(&f.cert, "tls-cert", "", "PEM file with the certificate of this node; enables TLS between nodes")
 	flags.StringVar(&f.key, "tls-key", "", "PEM file with the key of --tls-cert")
 	flags.StringVar(&f.ca, "tls-ca", "", "PEM file with the certificates that sign those of other nodes")
-	flags.StringVar(&f.secret, "secret-file", "", "file with the secret that all nodes of the cluster share")
+	flags.StringVar(&f.secret, "secret-file", "", "file with the secret that all nodes share; it also encrypts")
 	flags.StringVar(&f.otherSecret, "other-secret-file", "",
 		"file with the secret that is accepted besides --secret-file, while the nodes change to it")
-	registerTrustedNetwork(cmd, &f.trusted, "let other machines in without credentials: clients unless there is "+
+	registerTrustedNetwork(cmd, &f.trusted, "admit other machines and accounts: clients unless there is "+
 		"--admin-file, and nodes and RocketMQ's slaves even if there is --secret-file")
 	cmd.MarkFlagsRequiredTogether("tls-cert", "tls-key")
 }

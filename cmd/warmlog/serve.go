@@ -26,9 +26,9 @@ func (a *app) serve() *cobra.Command {
 		Use:   "serve [DIR]",
 		Short: "Run a broker for RocketMQ's clients",
 		Long: `serve runs a broker for RocketMQ's clients, mqadmin and slaves. Without flags it is a
-master with its own name service, reachable from this machine only.
+master with its own name service, which serves only its own account and root on this machine.
 
-A port that other machines can reach needs credentials: --admin-file for --listen and
+Other machines, and on Linux other accounts, need credentials: --admin-file for --listen and
 --name-service, and --secret-file or --tls-ca for --self, --ha and --voter. --trusted-network
 does without.
 
