@@ -65,10 +65,11 @@ type Options struct {
 	// several that has no address. Without a list, or with only "", the node is alone. A program that takes the list
 	// from a flag should therefore refuse an empty value.
 	Peers []string
-	// Secret authenticates the nodes, which all need the same one. It must have 16 bytes or more, and should be random.
-	// A node on the loopback interface needs none, and neither does one whose TLS verifies client certificates.
+	// Secret authenticates the nodes, which all need the same one, and encrypts their connections. It must have 16
+	// bytes or more, and should be random. A node whose TLS verifies client certificates needs none. Neither does one
+	// on the loopback interface, which on Linux then serves only the account of its process, and root.
 	Secret []byte
-	// TLS encrypts the connections: see replication.Security. nil: they are not encrypted.
+	// TLS encrypts the connections with your own certificates: see replication.Security. nil: only Secret encrypts.
 	TLS *tls.Config
 	// Logger receives messages for the operator. By default nothing is logged.
 	Logger *slog.Logger
