@@ -106,6 +106,7 @@ func TestChangesAfterAnAbandonedDeletionDoNotCount(t *testing.T) {
 	_, base := old.EncodeBase()
 	must(t, old.Commit(billing, 9))
 	next := load(t, t.TempDir(), &fakeLog{epochStarts: []int64{0, 20}, visible: 20})
+	next.Current().Passed(billing, 7)
 	must(t, next.Commit(billing, 7))
 	must(t, next.Merge("old"+ChangesSuffix, old.EncodeChanges(&base)))
 	offsetIs(t, next, 7)

@@ -31,6 +31,7 @@ func TestForkBelowTheLogLetsNoGroupSkipMessages(t *testing.T) {
 
 			theirs := steps[0]
 			former := load(t, t.TempDir(), &theirs)
+			former.Current().Passed(billing, 110)
 			must(t, former.Commit(billing, 110))
 			must(t, former.Commit(billing, 100)) // with a later stamp
 			for _, theirs = range append(steps, present) {
@@ -76,6 +77,7 @@ func TestForkThatWasPassedCostsNoOffsetAfterARestart(t *testing.T) {
 func TestCommitDuringAStartOverLetsNoGroupSkipMessages(t *testing.T) {
 	log := &fakeLog{epochStarts: []int64{0, 10}}
 	table := load(t, t.TempDir(), log)
+	table.Current().Passed(billing, 100)
 	must(t, table.Commit(billing, 100))
 	log.epochStarts, log.first, log.visible = []int64{0, 10, 32}, 200, 300
 	if next := resume(table, 100); next != 0 {

@@ -6,6 +6,7 @@ import "testing"
 func TestDeletionCountsOnlyFromThePresentEpoch(t *testing.T) {
 	oldLog := &fakeLog{epochStarts: []int64{0}, visible: 20}
 	old, next := load(t, t.TempDir(), oldLog), load(t, t.TempDir(), &fakeLog{epochStarts: []int64{0, 20}, visible: 20})
+	next.Current().Passed(billing, 7)
 	next.Current().Commit(billing.Topic, billing.Group, billing.Queue, 7)
 	must(t, old.Merge("next", next.Encode()))
 	old.Current().DeleteTopic(billing.Topic)
