@@ -99,7 +99,7 @@ func TestRefusalsOfTheMasterKeepTheirKind(t *testing.T) {
 			t.Errorf("a wrong end gives %v", err)
 		}
 		crowded := text("b")
-		crowded.Tags = strings.Repeat("t", message.MaxProperties-30)
+		crowded.Tags = strings.Repeat("t", message.MaxProperties-25)
 		huge := &message.Message{Topic: topic, Body: make([]byte, 600<<10)}
 		for name, ms := range map[string][]*message.Message{
 			"nil": {nil}, "reserved": {{Topic: warmlog.JournalTopic}}, "crowded": {crowded},

@@ -28,8 +28,10 @@ type Options struct {
 	// ends. It takes effect exactly once, unless its error is [ErrUnknownOutcome]. The calls of [Node.Store] are not
 	// forwarded, and neither are those of package group that do not say so.
 	//
-	// A forwarded message gets the property __CALL#, which takes up to 51 bytes. The master must be a node of this
-	// package. It needs no Forward itself.
+	// Each node refuses an invalid or oversized call itself, so give all nodes the same Store.MaxBody and
+	// Store.Deduplication. A forwarded message gets the property __CALL#, which takes up to 51 bytes on the disk. It
+	// counts for no limit of a message, a batch or the tables. The master must be a node of this package. It needs no
+	// Forward itself.
 	Forward bool
 
 	// Store configures the store. The node sets Role. Retention.Readers is extended by the groups with offsets, so

@@ -97,6 +97,13 @@ func TestGroupThatAFailOverHasLostCommitsOnlyWhatItHasRead(t *testing.T) {
 	})
 }
 
+func TestRestartOfAMasterLetsANewGroupCommitAnywhere(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		a, _ := openAhead(t)
+		storetest.Must(t, a.Commit(topic, "new", 0, 3))
+	})
+}
+
 func TestReadsAtASlaveCountAtTheMasterAndAfterAFailOver(t *testing.T) {
 	bubble.Each(t, namedReads, func(t *testing.T, read func(*member, int64)) {
 		master, slave := openPair(t, synchronous)

@@ -37,6 +37,18 @@ func (p part) LastLoss() int64 {
 	return 0
 }
 
+func (p part) HasLossyFailOver() bool {
+	var term int64
+	for _, e := range p.n.state.get().Epochs {
+		isRestart := e.Term == term && !e.Forced // a master resumes its term
+		if e.MayFollowLoss() && !isRestart {
+			return true
+		}
+		term = e.Term
+	}
+	return false
+}
+
 func (p part) AcceptedFrom() int64 { return p.n.master.from.Load() }
 
 func (p part) StoreID() string { return p.n.state.get().ID }

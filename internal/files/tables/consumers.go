@@ -52,6 +52,8 @@ type Consumers struct {
 	wake    func(positions.Key) // see SetWake; guarded by mu
 	setback func(topic string)  // see SetSetback; guarded by mu
 
+	mayLackGroups bool // see Consumers.NoteLostGroups; guarded by mu
+
 	epochBegan time.Time    // when epoch was last set; guarded by mu
 	moves      atomic.Int64 // grows when a consumer may have to return; changed with mu held
 	// mayLackReads is set once a group may have read without a note in its slot: before the table was loaded, at

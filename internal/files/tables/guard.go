@@ -127,10 +127,10 @@ func (c *Consumers) blocksLocked(s *slot, offset int64) bool {
 // consumer of a group, and shows itself only by a commit of messages that it has not read in this log.
 
 // mayBeLostLocked reports whether a commit without a mark is the first one for a slot of findLocked, and may be that of
-// such a consumer. No loss precedes the first epoch.
+// such a consumer.
 func (c *Consumers) mayBeLostLocked(k consumer, queue int32, s *slot, exists bool, offset int64) bool {
 	isUnknown := (!exists || s.hasOnlyBegun) && s.guard == guard{}
-	if !isUnknown || c.lossIn <= 1 || offset <= max(s.offset, s.reach) {
+	if !isUnknown || !c.mayLackGroups || offset <= max(s.offset, s.reach) {
 		return false
 	}
 	end, isKnown := c.endBelowLocked(k, queue, offset+1)

@@ -83,6 +83,7 @@ func (s *scene) copied(isSlave bool) *scene {
 // failOver begins an epoch that may have lost the messages from an offset on.
 func (s *scene) failOver(at int64) {
 	s.NoteLoss(s.epoch + 1)
+	s.NoteLostGroups(true)
 	s.handOver(at)
 }
 

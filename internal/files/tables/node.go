@@ -41,6 +41,13 @@ func (c *Consumers) NoteLoss(epoch int64) {
 	c.lossIn = epoch
 }
 
+// NoteLostGroups sets whether a fail-over may have lost whole groups together with their messages.
+func (c *Consumers) NoteLostGroups(mayBeLost bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.mayLackGroups = mayBeLost
+}
+
 // File is [Consumers.Offsets] for a table that belongs to a log.
 func (c *Consumers) File(source positions.Source) *Offsets { return c.offsets(&source) }
 

@@ -107,6 +107,7 @@ func (t *Table) followLocked(ctx context.Context) error {
 	next.shown = t.shown(next.history)
 	next.shownID = next.shown.Hash()
 	t.consumers.NoteLoss(t.log.LastLoss())
+	t.consumers.NoteLostGroups(t.log.HasLossyFailOver())
 	last := t.followed.Load()
 	isShownAnew := last == nil || last.shown != next.shown
 	if !isShownAnew && last.term == next.term && last.history.EndsLike(next.history) {

@@ -49,6 +49,7 @@ type stopped positions.History
 
 func (stopped) IsMaster() bool                                     { return false }
 func (stopped) MayFollowLoss() bool                                { return true }
+func (stopped) HasLossyFailOver() bool                             { return false }
 func (stopped) LastLoss() int64                                    { return 0 }
 func (stopped) AcceptedFrom() int64                                { return 0 }
 func (stopped) Others(all []replication.Other) []replication.Other { return all }

@@ -34,6 +34,7 @@ type fakeLog struct {
 
 func (l *fakeLog) IsMaster() bool                 { return l.master }
 func (l *fakeLog) MayFollowLoss() bool            { return len(l.epochStarts) > 1 }
+func (l *fakeLog) HasLossyFailOver() bool         { return l.MayFollowLoss() }
 func (l *fakeLog) LastLoss() int64                { return int64(len(l.epochStarts)) }
 func (l *fakeLog) AcceptedFrom() int64            { return l.acceptedFrom * recordBytes }
 func (l *fakeLog) Bounds() (int64, int64)         { return l.first * recordBytes, l.visible * recordBytes }

@@ -72,6 +72,8 @@ type Epochs interface {
 	MayFollowLoss() bool
 	// LastLoss returns the last epoch for which that holds, or else the first one that the log knows.
 	LastLoss() int64
+	// HasLossyFailOver reports whether that holds for an epoch of the log which a master has not begun by its restart.
+	HasLossyFailOver() bool
 	// AcceptedFrom returns the physical offset from which on this master has accepted messages, since it is ready.
 	AcceptedFrom() (physical int64)
 }
