@@ -123,11 +123,11 @@ func TestEditWithoutTheChecksumCountsAndGetsANewOne(t *testing.T) {
 
 func TestGroupThatWentBackSkipsNothingAfterItsFileIsCorrupt(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
-		m := newMember(t, "a", withoutSaves).open()
+		m := newMember(t, "a").open()
 		m.put(0, "a", 10)
 		for _, offset := range []int64{8, 1} {
 			m.commit(offset)
-			storetest.Must(t, m.FlushOffsets(t.Context()))
+			time.Sleep(time.Minute) // a save, without a record in the log
 		}
 		m.flipsAfter(m.offsetsPath(), `"0":`)
 		killed := m.killed()
@@ -139,15 +139,18 @@ func TestGroupThatWentBackSkipsNothingAfterItsFileIsCorrupt(t *testing.T) {
 
 func TestGroupThatHasLostItsStartBeginsAtTheFirstMessage(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
-		m := newMember(t, "a").open()
+		m := newMember(t, "a", smallSegments, keeping(1)).open()
 		m.put(0, "old", 1)
 		m.getsFromTheEnd(0)
+		m.pushesOut() // the record of that start
 		m.put(0, "unread", 2)
 		m.close()
 		m.flipsAfter(m.offsetsPath(), `"0":`)
 		m.flipsAfter(m.offsetsPath()+".bak", `"0":`)
 		m.open().close() // the doubt must outlast the save of an empty table
-		m.open().getsFromTheEnd(0, 0, 1, 2)
+		if p := m.open().tryStart(group, 0, node.StartAtEnd); p.err != nil || p.NextOffset != 1 {
+			t.Errorf("the group does not continue at the first message: %+v", p)
+		}
 		m.removesCorruptFiles()
 		if p := m.tryStart("new", 0, node.StartAtEnd); p.err != nil || len(p.offsets) > 0 {
 			t.Errorf("a new group gets %+v", p)

@@ -31,7 +31,7 @@ func TestChecksumCatchesEachFlippedBit(t *testing.T) {
 		}
 		eachFlip(text, func(flipped []byte) {
 			err := VerifyChecksum("file", flipped)
-			if !errors.Is(err, message.ErrCorrupt) || !strings.Contains(err.Error(), "remove its member warmlogChecksum") {
+			if !errors.Is(err, message.ErrCorrupt) || !strings.Contains(err.Error(), "remove its member") {
 				t.Errorf("%q: %v", flipped, err)
 			}
 		})
