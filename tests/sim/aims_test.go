@@ -33,6 +33,7 @@ var aims = map[uint64]string{
 	110: "returning-group", 121: "returning-group",
 	160: "replaced-backlog",
 	145: "silent-corruption",
+	601: "corrupt-file",
 
 	290: "late-drop", 325: "late-drop",
 	274: "lost-value",
