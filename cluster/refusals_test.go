@@ -271,12 +271,12 @@ func TestNameOfACallCountsForNoLimitOfTheTables(t *testing.T) {
 		must(t, err)
 		all := newPeers(t, 3)
 		for _, p := range all {
-			p.options.Node.Store.Tables.MaxBytes = 2 * int64(one.Size)
+			p.options.Node.Store.Tables.MaxBytes = int64(one.Size)
 		}
 		all = all.open().settled()
 		for range 2 { // the next master has to count the bytes itself
+			all[1].set("a", "first")
 			all[0].set("a", "value")
-			all[1].set("b", "value")
 			all[1].set("a", "other")
 			if _, err := all[1].table().Set(t.Context(), "a", []byte("longer")); !errors.Is(err, kv.ErrFull) {
 				t.Errorf("a longer value gives %v", err)

@@ -536,7 +536,7 @@ func TestAgeOfATopicAppliesAtALongerSlaveWhileTheLogOfTheMasterIsYoung(t *testin
 func TestLimitsTrimMessagesThatOnlyALongerSlaveStillShows(t *testing.T) {
 	bubble.Each(t, map[string]func(*member){
 		"consumed": func(m *member) {
-			storetest.Must(m.t, m.Commit("brief", group, 0, 2))
+			storetest.Must(m.t, m.Reset("brief", group, 0, 2))
 			limits := m.options.Store.Retention
 			limits.TrimConsumed = []string{"brief"}
 			storetest.Must(m.t, m.Store().SetRetention(limits))
