@@ -77,7 +77,7 @@ func (a *app) removeThrough(ctx context.Context, c *client, node string) error {
 	}
 	// Only the slave can tell whether it has no master because the voters have no majority.
 	if !errors.Is(err, errNoAnswer) {
-		if own := c.removeNode(node); isRefusal(own, remoting.InvalidParameter) {
+		if own := a.runRemoveNode(c, node); own == nil || isRefusal(own, remoting.InvalidParameter) {
 			return own
 		}
 	}

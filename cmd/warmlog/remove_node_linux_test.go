@@ -49,7 +49,9 @@ func TestRemoveNodeShrinksRunningBrokersToOne(t *testing.T) {
 	for len(all) > 1 {
 		master := g.awaitMaster(len(all))
 		asked := all[len(all)-1]
-		good(t, "remove-node", master.ha, "--broker", asked.listen, patient)
+		if out, notes, code := tool(t, "remove-node", master.ha, "--broker", asked.listen, patient); code != exitGood {
+			t.Fatalf("the removal of the master of %d brokers: exit %d, %s%s", len(all), code, out, notes)
+		}
 		master.kill()
 		all = slices.DeleteFunc(all, func(m *machine) bool { return m == master })
 		g.awaitMembers(all...)
