@@ -57,6 +57,22 @@ func archiveWithOffsets(t *testing.T, text string) (bucket string) {
 	return bucket
 }
 
+func TestArchiveKeepsItsTableIfTheFileBecomesCorrupt(t *testing.T) {
+	t.Parallel()
+	dir, bucket := t.TempDir(), t.TempDir()
+	s, path := storetest.Create(t, dir, archivedIn(bucket)), layout.Store(dir).Offsets()
+	storetest.Must(t, tables.NewFile(path, tables.Origin{}).Save([]byte(`{"offsetTable":{"orders@billing":{0:1}}}`)))
+	storetest.Append(t, s, "orders", 0, 0, 10)
+	waitfor.Call(t, "the first upload", s.FlushArchive)
+	storetest.Flip(t, path, 60, 0)
+	storetest.Append(t, s, "orders", 0, 10, 10)
+	waitfor.Call(t, "the second upload", s.FlushArchive)
+	storetest.Must(t, s.Close())
+	if _, r := mustRestore(t, bucket, ""); r.Messages != 20 || r.Offsets != 1 {
+		t.Errorf("%+v", r)
+	}
+}
+
 // wantConsumed checks that a group gets exactly the offsets [next, end) of queue 0.
 func wantConsumed(t *testing.T, n *node.Node, topic, group string, next, end int64) {
 	t.Helper()

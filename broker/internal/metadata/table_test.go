@@ -92,6 +92,13 @@ func TestCommittedChangesSurviveACrash(t *testing.T) {
 			must(t, err)
 			must(t, os.Truncate(path, info.Size()-10))
 		}, "[2 0 1]"},
+		"corrupt": {func(t *testing.T, config string) {
+			path := filepath.Join(config, "warmlogChanges")
+			text, err := os.ReadFile(path)
+			must(t, err)
+			flipped := bytes.Replace(text, []byte(`readQueueNums\":3`), []byte(`readQueueNums\":7`), 1)
+			must(t, os.WriteFile(path, flipped, 0o644))
+		}, "[2 0 1]"},
 		"changed by another program": {func(t *testing.T, config string) {
 			path := filepath.Join(config, "topics.json")
 			topics, _, err := tables.LoadTopics(path)

@@ -34,6 +34,8 @@ type Users[U any] struct {
 
 	mu    sync.Mutex         // held while users is replaced or saved
 	saved *tables.Configs[U] // the content of the file, or nil if there is none; guarded by mu
+	// lacksChecksum is set if an earlier release or an editor has written the file. Guarded by mu.
+	lacksChecksum bool
 }
 
 // UserRules are what [Users] needs to know about a user.
@@ -98,7 +100,7 @@ func (t *Users[U]) Reload() error {
 		merged.Merge(*old)
 		current = &merged
 	}
-	t.saved = stored
+	t.saved, t.lacksChecksum = stored, !layout.HasChecksum(text)
 	t.users.Store(current)
 	return nil
 }
@@ -163,9 +165,9 @@ func encodeUsers[U any](u *tables.Configs[U]) []byte {
 func (t *Users[U]) Save() (err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if now := t.users.Load(); now != t.saved || layout.LacksChecksum(t.path) {
+	if now := t.users.Load(); now != t.saved || t.lacksChecksum {
 		if err = t.write(encodeUsers(now)); err == nil {
-			t.saved = now
+			t.saved, t.lacksChecksum = now, false
 		}
 	}
 	return err
