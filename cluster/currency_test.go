@@ -192,6 +192,18 @@ func TestSlaveThatIsCutOffWithItsMasterStopsAnswering(t *testing.T) {
 	})
 }
 
+// Frames are as late at a process that was suspended.
+func TestLateFramesKeepNoSlaveCurrent(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		all := openThreeStatic(t)
+		for _, delay := range []time.Duration{deadAfter * 3 / 5, deadAfter * 6 / 5} { // in steps, so it stays connected
+			all[0].machine.SetFault(all[2].machine, memnet.Fault{Delay: delay})
+			time.Sleep(delay + deadAfter/2)
+		}
+		all[2].isStale("has not caught up")
+	})
+}
+
 func TestMasterThatNeedsNoSlaveAlwaysAnswers(t *testing.T) {
 	bubble.Each(t, map[string]func(*testing.T) *peer{
 		"alone": func(t *testing.T) *peer {

@@ -320,7 +320,7 @@ func TestWatchSkipsNoDropAmongMoreTablesThanASummaryHolds(t *testing.T) {
 func TestLargestValueIsCopiedBesideTheSummaryOfManyTables(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, warmlog.Options{Retention: warmlog.Retention{MaxBytes: 8 * segment}})
-	want := held{strings.Repeat("x", segment-1000), 0}
+	want := held{strings.Repeat("x", segment-1300), 0}
 	want.version = f.set("large", want.value)
 	for i := range 50 {
 		f.put(open(t, f.store, fmt.Sprint(i)).SetMessage("k", nil, kv.Any))
