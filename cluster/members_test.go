@@ -243,6 +243,23 @@ func TestNoNodeIsReadyWithASilentUnlistedMember(t *testing.T) {
 	})
 }
 
+// The name of the former node is the address of the new one, and must not stand for it.
+func TestNewNameAtAnOldAddressRemovesOnlyTheFormerNode(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		all := openReady(t, 3)
+		all[2:].lose()
+		all[2].options.Node.Replication.Name = "new"
+		all[2].open()
+		all.awaitReadiness()
+		all[2].close()
+		time.Sleep(quiet)
+		all[0].wantVotes(3)
+		if removed := all[0].Status().Replication.Removed; slices.Contains(removed, "new") {
+			t.Errorf("the master has removed %q", removed)
+		}
+	})
+}
+
 func TestShorterListRemovesOnlyOnceAllHaveIt(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		all := openReady(t, 5)

@@ -35,7 +35,7 @@ func (n *Node) votersOf(name string) []Voter {
 	}
 	return slices.DeleteFunc(n.Voters(), func(v Voter) bool {
 		isMember := v.ID != "" && (v.Votes || !v.Answers)
-		return !isMember || v.ID != name && v.Address != name && n.nodeOf(v) != name
+		return !isMember || v.ID != name && n.nodeOf(v) != name
 	})
 }
 

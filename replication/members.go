@@ -58,8 +58,8 @@ func (n *Node) listedSlaves() (names []string, ok bool) {
 }
 
 // strays returns the names of the silent nodes that the list lacks, and then the IDs of such voters. It omits those
-// that readers depend on. It returns nothing while a listed node is not in sync, except to such a node
-// itself. That node could join the in-sync set right after the answer, and would then find itself ready.
+// that readers depend on. It returns nothing while a listed node is not in sync, except to such a node itself.
+// That node could join the in-sync set right after the answer, and would then find itself ready.
 func (n *Node) strays(ctx context.Context, asker string) (all []string) {
 	listed, ok := n.listedSlaves()
 	if !ok {
@@ -83,17 +83,13 @@ func (n *Node) strays(ctx context.Context, asker string) (all []string) {
 	}
 	for _, v := range voters {
 		// At a listed address, a new voter takes the place of a silent one by itself, unless it is a member already.
-		hasSuccessor := slices.Contains(n.peers(), v.Address) && !slices.ContainsFunc(voters, votesAt(v.Address))
+		votesThere := func(other Voter) bool { return other.Address == v.Address && other.Votes && other.Answers }
+		hasSuccessor := slices.Contains(n.peers(), v.Address) && !slices.ContainsFunc(voters, votesThere)
 		if !v.Answers && !hasSuccessor && !n.hasOnlyCopy(ctx, n.nodeOf(v)) {
 			all = append(all, v.ID)
 		}
 	}
 	return all
-}
-
-// votesAt returns a test for a member of the voters that answers at an address.
-func votesAt(address string) func(Voter) bool {
-	return func(v Voter) bool { return v.Address == address && v.Votes && v.Answers }
 }
 
 // hasOnlyCopy reports whether a node may have messages that this log has deleted, or that are corrupt here.

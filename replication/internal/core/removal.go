@@ -275,8 +275,10 @@ func (c *Core) saveRemoval() error {
 	if !r.ifSilent {
 		r.node.Run = c.runOf(r.node.Name)
 	}
-	if err := c.checkRunning(); err != nil {
-		return err
+	if c.isConnected(r.node) {
+		r.mark = -1
+	} else if r.mark < 0 {
+		r.mark = c.seen.End
 	}
 	var slaves []Member
 	holders := 0
@@ -294,6 +296,8 @@ func (c *Core) saveRemoval() error {
 		acks = min(acks, c.defaultWithout(r.node))
 	}
 	switch {
+	case r.mark < 0 && r.node.Run == "": // it could not be kept out
+		return fmt.Errorf("%w: it is connected; stop it first", ErrNotRemovable)
 	case len(slaves) < acks:
 		return fmt.Errorf("%w: a message needs %d slaves, and only %d others are connected: start another one, "+
 			"or lower the number with Node.SetAcks", ErrNotRemovable, acks, len(slaves))
@@ -322,20 +326,6 @@ func (c *Core) saveRemoval() error {
 		r.node.Run = cmp.Or(r.node.Run, s.Removals.Nodes[i].Run)
 	}
 	c.setRemoved(append(slices.DeleteFunc(slices.Clone(s.Removals.Nodes), isOld), r.node))
-	return nil
-}
-
-// checkRunning updates the mark of a removal. It returns an error if the node is connected, and could not be kept out.
-func (c *Core) checkRunning() error {
-	switch r := c.removal; {
-	case c.isConnected(r.node) && r.node.Run == "":
-		r.mark = -1
-		return fmt.Errorf("%w: it is connected; stop it first", ErrNotRemovable)
-	case c.isConnected(r.node):
-		r.mark = -1
-	case r.mark < 0:
-		r.mark = c.seen.End
-	}
 	return nil
 }
 
