@@ -38,6 +38,9 @@ var aims = map[uint64]string{
 	290: "late-drop", 325: "late-drop",
 	274: "lost-value",
 
+	200: "removed-peer",
+	280: "lost-peer",
+
 	3678: "outdated-backup",
 }
 
