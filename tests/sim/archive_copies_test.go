@@ -174,7 +174,7 @@ func (c *storeCopy) fromArchive(*machine) {
 		r.abort("restores", "%v", err)
 	}
 	messages := head.Root.Messages()
-	for _, table := range tableNames { // their records count as no messages
+	for _, table := range append([]string{countsTable}, tableNames...) { // their records count as no messages
 		q := head.Root.Queues[archived.Name{Topic: consumequeue.TablePrefix + table}]
 		messages -= q.Next - q.First
 	}
