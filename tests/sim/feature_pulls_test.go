@@ -53,7 +53,7 @@ func (t *topic) seekToEnd(ctx context.Context, p *process) error {
 		return err
 	}
 	req := node.PullRequest{Topic: t.name, Group: fmt.Sprint("seeker-", p.epoch()), Offset: math.MaxInt64}
-	if err := p.Commit(t.name, req.Group, 0, b.end-1); err != nil {
+	if err := p.commitFirst(t.name, req.Group, b.end-1); err != nil {
 		return err
 	}
 	var batch getmessage.Batch

@@ -149,7 +149,7 @@ func drillLostResults(r *run, master, slave *machine) {
 	if appendDrill(r.ctx, p.Store(), 6) != nil {
 		return
 	}
-	r.must(p.Store().Dispatch(r.ctx), p.Commit(drillTopic, unknown, 0, 3))
+	r.must(p.Store().Dispatch(r.ctx), p.commitFirst(drillTopic, unknown, 3))
 	first := p.pullDrill(node.PullRequest{Group: unknown, MaxMessages: 3})
 	passed := p.pullDrill(node.PullRequest{Group: known, Filter: getmessage.NewTagFilter("other", true)})
 	master.kill()
@@ -175,7 +175,7 @@ func drillLostResults(r *run, master, slave *machine) {
 func drillStaleOffset(r *run, master, slave *machine) {
 	p, group := master.serving, newDrillGroup()
 	r.must(appendDrill(r.ctx, p.Store(), 10))
-	r.must(p.Commit(drillTopic, group, 0, 2), p.FlushOffsets(r.ctx))
+	r.must(p.commitFirst(drillTopic, group, 2), p.FlushOffsets(r.ctx))
 	time.Sleep(2 * time.Second) // the slaves get the offset
 	slave.setPaths(memnet.Fault{Cut: memnet.Reset})
 	r.must(r.atMaster(func(ctx context.Context, p *process) error {

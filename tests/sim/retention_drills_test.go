@@ -30,6 +30,18 @@ const (
 // newDrillGroup returns an unused name. A group of an earlier drill would have to follow the deletion of its topic.
 func newDrillGroup() string { return fmt.Sprint("drill-", time.Now().UnixMilli()) }
 
+// commitFirst gives a new group an offset in queue 0. It reads the message before that, because an earlier fail-over
+// may have lost messages, after which the first commit of a group counts only as far as it has read.
+func (p *process) commitFirst(topic, group string, offset int64) error {
+	var b getmessage.Batch
+	defer b.Release()
+	req := getmessage.Request{Topic: topic, Group: group, Offset: max(offset-1, 0), MaxMessages: 1}
+	if err := p.Store().Get(p.r.ctx, &req, &b); err != nil {
+		return err
+	}
+	return p.Commit(topic, group, 0, offset)
+}
+
 func (r *run) hasPlainLogs() bool  { return !r.limits.isSet && !r.hasArchive() }
 func (r *run) fillsSegments() bool { return r.hasPlainLogs() && r.segment < largeSegment }
 func (r *run) showsUncopied() bool { return r.fillsSegments() && r.leadsAlone() }
@@ -120,7 +132,7 @@ func drillLostCommits(r *run, master, slave *machine) {
 func drillWithoutNode(r *run, master, _ *machine) {
 	p, dir, group := master.serving, filepath.Join(os.TempDir(), "without-node"), newDrillGroup()
 	r.must(p.CreateTopic(r.ctx, node.Topic{Name: drillTopic}), appendDrill(r.ctx, p.Store(), 10))
-	r.must(p.Commit(drillTopic, group, 0, 7), p.FlushOffsets(r.ctx))
+	r.must(p.commitFirst(drillTopic, group, 7), p.FlushOffsets(r.ctx))
 	simrt.Atomically(func() { check(os.CopyFS(dir, os.DirFS(master.dir))) })
 	defer os.RemoveAll(dir)
 	r.deleteDrillTopics()
