@@ -55,6 +55,9 @@ func (n *Node) Put(ctx context.Context, o warmlog.PutOptions, ms ...*message.Mes
 // no gap if its callback stops it. To be sure that no call begins in between, let both take a lock: a call from another
 // goroutine waits up to 100 ms for the callback of a refusal to return, and otherwise counts as an earlier one. A
 // conflict, a *warmlog.MovedError and a duplicate stop no other call. A master of release 0.8 stops none at all.
+//
+// The queue takes calls again from the first of those callbacks on. So if several pipelines of a node write to one
+// queue, let the first error stop them all.
 func (n *Node) PutAsync(
 	ctx context.Context, o warmlog.PutOptions, done func([]warmlog.Appended, error), ms ...*message.Message,
 ) (accepted bool) {

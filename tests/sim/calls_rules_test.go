@@ -3,12 +3,12 @@
 package sim_test
 
 import (
-	"context"
 	"errors"
 	"slices"
 	"strings"
 
 	"github.com/warmlog/warmlog"
+	"github.com/warmlog/warmlog/internal/store/parts"
 )
 
 // These rules judge the forwarded calls of a round. The rule "once" of all topics covers a call that is stored twice.
@@ -111,16 +111,17 @@ func (f *forwardedCall) isAny(kinds ...error) bool {
 	return slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(f.err, kind) })
 }
 
-// checkKind checks that the refusal of a call with a condition has a kind, even if its first answer was lost. Only the
-// kind of a refusal for space can get lost, and the calls behind that one repeat it.
+// isBehind reports whether a call has failed because of an earlier one.
+func (f *forwardedCall) isBehind() bool { return strings.Contains(f.err.Error(), "an earlier call") }
+
+// checkKind checks that a call with a condition whose first answer was lost still gets a conflict.
 func (c *callers) checkKind(call *forwardedCall) {
 	hasCondition := call.options.ExpectedEnd != nil || call.options.Commit != nil
-	isBehind := strings.Contains(call.err.Error(), "an earlier call")
-	if !hasCondition || !c.r.judges("call-kind", isBehind) {
+	if !hasCondition || call.isBehind() || !c.r.judges("call-kind", false) {
 		return
 	}
-	if !call.isAny(warmlog.ErrConflict, warmlog.ErrMoved, warmlog.ErrInvalid, warmlog.ErrNoSpace, warmlog.ErrBusy,
-		warmlog.ErrClosed, context.Canceled, context.DeadlineExceeded) {
+	isReasonLost := strings.Contains(call.err.Error(), parts.ErrPassed.Error())
+	if isReasonLost && !call.isAny(warmlog.ErrConflict, warmlog.ErrMoved) {
 		c.fail("call-kind", "the call for %v at %s has an error of no kind: %v", call.ids, call.p.name, call.err)
 	}
 }
@@ -128,7 +129,8 @@ func (c *callers) checkKind(call *forwardedCall) {
 // checkGap checks that a call is not stored behind one that the master has refused for space or a limit.
 func (c *callers) checkGap(call *forwardedCall, stored map[string]place) {
 	for _, earlier := range call.behind {
-		isForLimit := earlier.isAny(warmlog.ErrInvalid, warmlog.ErrNoSpace, warmlog.ErrBusy)
+		// Only the first refusal stops calls until its callback. Otherwise a steady producer would fail for ever.
+		isForLimit := earlier.isAny(warmlog.ErrInvalid, warmlog.ErrNoSpace, warmlog.ErrBusy) && !earlier.isBehind()
 		// As in checkRefused, a rival of the master that has refused both calls can prevail.
 		if !earlier.isRefused() || !isForLimit || !c.r.judges("call-gap", c.r.wasWeak(call.period)) {
 			continue
