@@ -1,30 +1,25 @@
 package replication
 
 import (
-	"fmt"
+	"bufio"
+	"io"
+	"net"
 
 	"github.com/warmlog/warmlog/internal/node/secret"
 )
 
 // Package secret explains how two nodes with a secret agree on TLS. Here the request for it is an empty frame of kind
-// kindProof. Both functions replace link.conn, so they run before other goroutines use the link.
+// kindProof.
 
 // acceptOffer begins TLS at the connecting node, if the nonce of the other one offers it.
 func (n *Node) acceptOffer(l *link, nonce []byte) error {
 	if !secret.IsOffer(string(nonce)) || !secret.Encrypts(l.conn, n.o.secrets()) {
 		return nil
 	}
-	if l.r.Buffered() > 0 { // these bytes would pass for the first ones that TLS has protected
-		return fmt.Errorf("%w: bytes after the nonce", errWire)
-	}
 	if err := l.sendProof(nil); err != nil {
 		return err
 	}
-	secure, err := secret.EncryptDialed(l.conn)
-	if err == nil {
-		l.conn = secure
-	}
-	return err
+	return l.encrypt(secret.EncryptDialed)
 }
 
 // challenge sends the nonce of the listening node, and begins TLS if the other node asks for it. It returns that nonce,
@@ -40,7 +35,7 @@ func (n *Node) challenge(l *link) (nonce, proof []byte, err error) {
 	}
 	proof, err = l.expect(kindProof)
 	if err == nil && offersTLS && len(proof) == 0 {
-		if err = l.encryptAccepted(); err == nil {
+		if err = l.encrypt(secret.EncryptAccepted); err == nil {
 			proof, err = l.expect(kindProof)
 		}
 	}
@@ -50,13 +45,16 @@ func (n *Node) challenge(l *link) (nonce, proof []byte, err error) {
 	return []byte(ours), proof, checkProofSize(proof, nonceSize+secret.HalfSize)
 }
 
-// encryptAccepted begins TLS at the listening node. The first bytes of its handshake can have arrived with the request.
-func (l *link) encryptAccepted() error {
-	unread, _ := l.r.Peek(l.r.Buffered()) // cannot fail
-	secure, err := secret.EncryptAccepted(l.conn, unread)
-	if err == nil {
-		l.conn = secure
-		l.r.Reset(l)
+// encrypt puts TLS between the frames and the connection. No other goroutine may use the link yet.
+//
+// TLS reads from the former reader, and so through link.Read. Each byte that arrives then still renews the deadline.
+// On a slow path a whole record of TLS can take longer than a node may be silent.
+func (l *link) encrypt(begin func(net.Conn, io.Reader) (secret.TLSConn, error)) error {
+	secure, err := begin(l.conn, l.r)
+	if err != nil {
+		return err
 	}
-	return err
+	l.conn, l.r = secure, bufio.NewReaderSize(secure, l.r.Size())
+	l.in.r = l.r
+	return nil
 }

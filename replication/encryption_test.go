@@ -6,7 +6,9 @@ import (
 	"io"
 	"net"
 	"slices"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/warmlog/warmlog/internal/node/secret"
@@ -53,7 +55,7 @@ func (p *proxy) endTLS() {
 	p.passNonce()
 	_, err := p.connecting.receiveProof(0)
 	storetest.Must(p.t, err)
-	storetest.Must(p.t, p.connecting.encryptAccepted())
+	storetest.Must(p.t, p.connecting.encrypt(secret.EncryptAccepted))
 }
 
 func TestNodesEncryptIfBothHaveASecret(t *testing.T) {
@@ -127,9 +129,34 @@ func TestClearTextAfterTheNonceIsNotTakenForEncrypted(t *testing.T) {
 	own := Security{Secret: []byte(plainSecret)}
 	_, err := greetThrough(t, own, own, func(p *proxy) {
 		nonce := seal(append(make([]byte, headSize), p.nonce...), kindProof)
-		storetest.Must(t, p.connecting.send(slices.Concat(nonce, p.connecting.waitFrame())))
+		clearText := seal(make([]byte, headSize+secret.HalfSize), kindProof)
+		storetest.Must(t, p.connecting.send(slices.Concat(nonce, clearText)))
 	})
-	if !errors.Is(err, errWire) {
+	if err == nil || !strings.Contains(err.Error(), "TLS handshake") {
 		t.Error(err)
 	}
+}
+
+// trickle reads a few bytes at a time, with a pause before them.
+type trickle struct{ net.Conn }
+
+func (c trickle) Read(b []byte) (int, error) {
+	time.Sleep(100 * time.Millisecond)
+	return c.Conn.Read(b[:min(len(b), 100)])
+}
+
+// A record of TLS takes 16 s on this path, and the other node may be silent for one.
+func TestSlowPathIsNotTakenForSilence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		near, far := net.Pipe()
+		receiver, sender := newLink(trickle{near}, time.Second), newLink(far, time.Second)
+		sent := make(chan error)
+		go func() {
+			err := sender.encrypt(secret.EncryptAccepted)
+			sent <- errors.Join(err, sender.send(seal(make([]byte, 20_000), kindLog)))
+		}()
+		storetest.Must(t, errors.Join(receiver.encrypt(secret.EncryptDialed), receiver.trust()))
+		_, err := receiver.expect(kindLog)
+		storetest.Must(t, errors.Join(err, near.Close(), <-sent))
+	})
 }

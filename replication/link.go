@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"sync"
@@ -16,6 +17,7 @@ import (
 // link is a connection between two nodes. Only one goroutine may receive.
 type link struct {
 	conn net.Conn
+	raw  io.Reader      // conn, without the TLS that encrypt adds
 	r    *bufio.Reader  // reads from the link itself, for the deadlines
 	in   frames         // reads from r
 	peer *peer          // nil: the other node is not known yet
@@ -41,7 +43,7 @@ type link struct {
 
 // newLink returns a link that accepts only small frames: see trust.
 func newLink(conn net.Conn, dead time.Duration) *link {
-	l := &link{conn: conn, dead: dead, writing: newLock(), hurry: make(chan struct{}, 1)}
+	l := &link{conn: conn, raw: conn, dead: dead, writing: newLock(), hurry: make(chan struct{}, 1)}
 	l.period.Store(int64(dead))
 	l.r = bufio.NewReaderSize(l, 4<<10)
 	l.in = frames{r: l.r, max: maxProof}
@@ -58,7 +60,7 @@ func (l *link) Read(b []byte) (int, error) {
 	if l.interrupted.Load() { // after the deadline is set, which may replace that of interrupt
 		return 0, os.ErrDeadlineExceeded
 	}
-	n, err := l.conn.Read(b)
+	n, err := l.raw.Read(b)
 	if n > 0 && l.peer != nil {
 		l.peer.touch()
 	}

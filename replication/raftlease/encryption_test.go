@@ -82,11 +82,11 @@ func TestProxyCannotEndTLS(t *testing.T) {
 			pass(t, voter, client, unchanged)
 			request, err := receive[handshake](client, maxHandshake)
 			must(t, err)
-			client, err = secret.EncryptAccepted(client, nil)
+			client, err = secret.EncryptAccepted(client, client)
 			must(t, err)
 			if isEncryptedAgain {
 				must(t, send(voter, request))
-				voter, err = secret.EncryptDialed(voter)
+				voter, err = secret.EncryptDialed(voter, voter)
 				must(t, err)
 			}
 			return client, voter

@@ -241,7 +241,7 @@ func (o *Options) greet(conn net.Conn) (net.Conn, error) {
 		if err := send(conn, &handshake{TLS: true}); err != nil {
 			return nil, err
 		}
-		if conn, err = secret.EncryptDialed(conn); err != nil {
+		if conn, err = secret.EncryptDialed(conn, conn); err != nil {
 			return nil, err
 		}
 	}
@@ -273,7 +273,7 @@ func (o *Options) challenge(conn net.Conn) (_ net.Conn, nonce string, proof *han
 	if err != nil || !offersTLS || !proof.TLS {
 		return conn, nonce, proof, err
 	}
-	if conn, err = secret.EncryptAccepted(conn, nil); err != nil {
+	if conn, err = secret.EncryptAccepted(conn, conn); err != nil {
 		return nil, "", nil, err
 	}
 	proof, err = receive[handshake](conn, maxHandshake)

@@ -1,7 +1,6 @@
 package secret
 
 import (
-	"bytes"
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/tls"
@@ -50,18 +49,21 @@ func IsOffer(nonce string) bool { return strings.HasSuffix(nonce, offerMark) }
 
 // EncryptDialed completes the TLS handshake of the connecting end, within the deadline of conn. The other end is
 // unknown until it has proved the secret with a [MAC] of the returned connection.
-func EncryptDialed(conn net.Conn) (TLSConn, error) {
+//
+// TLS gets the bytes of conn from in, which may be conn itself. A reader of its own lets the caller keep bytes that it
+// has buffered, and see each byte arrive, although TLS returns only whole records.
+func EncryptDialed(conn net.Conn, in io.Reader) (TLSConn, error) {
 	config := newConfig()
 	config.InsecureSkipVerify = true
-	s := &socket{Conn: conn, in: conn}
+	s := &socket{Conn: conn, in: in}
 	return shakeHands(tls.Client(s, config), s)
 }
 
-// EncryptAccepted is [EncryptDialed] for the listening end. unread are the bytes that the caller has read too early.
-func EncryptAccepted(conn net.Conn, unread []byte) (TLSConn, error) {
+// EncryptAccepted is [EncryptDialed] for the listening end.
+func EncryptAccepted(conn net.Conn, in io.Reader) (TLSConn, error) {
 	config := newConfig()
 	config.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return ownCertificate() }
-	s := &socket{Conn: conn, in: io.MultiReader(bytes.NewReader(slices.Clone(unread)), conn)}
+	s := &socket{Conn: conn, in: in}
 	return shakeHands(tls.Server(s, config), s)
 }
 

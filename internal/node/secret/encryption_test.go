@@ -24,10 +24,10 @@ func encryptBoth(t testing.TB, near, far net.Conn) (dialed, accepted TLSConn) {
 	failure := make(chan error)
 	go func() {
 		var err error
-		accepted, err = EncryptAccepted(far, nil)
+		accepted, err = EncryptAccepted(far, far)
 		failure <- err
 	}()
-	dialed, err := EncryptDialed(near)
+	dialed, err := EncryptDialed(near, near)
 	check(t, errors.Join(err, <-failure))
 	t.Cleanup(func() { _, _ = dialed.Close(), accepted.Close() })
 	return dialed, accepted
