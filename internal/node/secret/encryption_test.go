@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/warmlog/warmlog/internal/testing/testport"
 )
 
 func check(t testing.TB, err error) {
@@ -105,12 +107,11 @@ func BenchmarkStream(b *testing.B) {
 }
 
 func benchmarkStream(b *testing.B, size int, kind string) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	check(b, err)
+	l := testport.Listen(b)
 	near, err := net.Dial("tcp", l.Addr().String())
 	check(b, err)
 	far, err := l.Accept()
-	check(b, errors.Join(err, l.Close()))
+	check(b, err)
 	if kind != "clear" {
 		near, far = encryptBoth(b, near, far)
 	}
