@@ -59,6 +59,7 @@ func (p *peer) start(r release) {
 	storetest.Must(p.t, err)
 	cmd.Stderr = &p.log
 	p.release, p.running = r, testproc.Launch(p.t, cmd)
+	p.t.Cleanup(p.running.Kill)
 	p.client = jsonrpc.NewClient(struct {
 		io.Reader
 		io.WriteCloser
