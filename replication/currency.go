@@ -115,8 +115,10 @@ func (c *copier) renewCurrency(masterClock int64) {
 		sent = min(sent, r.sent+max(masterClock-r.masterClock, 0)/19*20) // clocks can differ in speed
 	}
 	r.sent, r.masterClock = sent, max(masterClock, r.masterClock)
-	if r.end > 0 && c.next >= r.end {
-		if ends := c.n.log.Ends(); ends.Visible >= min(r.end, ends.Written) { // a log that has started over can be empty
+	if r.end > 0 {
+		ends := c.n.log.Ends()
+		isEmpty := c.from >= r.end && ends.Written <= ends.Min // it has started over at the end of the master's log
+		if isEmpty || ends.Visible >= r.end {
 			r.end = 0
 		}
 	}
