@@ -4,6 +4,8 @@ import (
 	"errors"
 	"net"
 	"time"
+
+	"github.com/warmlog/warmlog/internal/broker/advice"
 )
 
 // A newcomer is an accepted connection that has not sent a whole frame yet. Any client can open many, so they must
@@ -69,7 +71,7 @@ func (c *Conn) refuse(reason error) error {
 	}
 	if err == nil && c.decode(frame, &request) == nil && !request.IsOneWay() && !request.IsAnswer() {
 		_, _ = c.writer.Write(Append(nil, &Command{ // the connection ends in any case
-			Code: NoPermission, Remark: reason.Error(),
+			Code: NoPermission, Remark: advice.ForBroker(reason.Error()),
 			Opaque: request.Opaque, Flag: flagAnswer, Encoding: request.Encoding, Version: Version,
 		}))
 	}

@@ -9,10 +9,16 @@ import (
 	"github.com/warmlog/warmlog"
 	"github.com/warmlog/warmlog/internal/broker/advice"
 	"github.com/warmlog/warmlog/internal/files/layout"
+	"github.com/warmlog/warmlog/internal/node/exposure"
 )
 
 // advise replaces the Go names in a text of a package with the flags of the running command.
-func (a *app) advise(text string) string { return advice.ForCommand(text, a.hasFlag) }
+func (a *app) advise(text string) string {
+	if strings.Contains(text, exposure.ErrAccount.Error()) { // its remedies are flags of the server
+		return advice.ForBroker(text)
+	}
+	return advice.ForCommand(text, a.hasFlag)
+}
 
 func (a *app) hasFlag(name string) bool {
 	return a.running != nil && a.running.Flags().Lookup(name) != nil

@@ -22,16 +22,13 @@ var ErrLeft = errors.New("it has closed its socket")
 // errNoOwners is the error of ownerOf on a system that does not report the owner of a socket.
 var errNoOwners = errors.New("the system does not report the owner of a socket")
 
-// trustRemedy ends a refusal. It names the flag, too, because the client that prints it may not have that flag.
-const trustRemedy = "or Options.TrustedNetwork (--trusted-network) if you trust each account"
-
 // AdmitPeer returns an error if a port for other nodes must refuse a connection because of its account. The last
 // arguments are those of replication.Security. Call it soon after Accept, because a closed socket has no owner.
 func AdmitPeer(port string, conn net.Conn, shared []byte, config *tls.Config, isTrusted bool) error {
 	if isTrusted || HasCredentials(shared, config) {
 		return nil
 	}
-	return admit(port, conn, "Options.Secret (--secret-file)")
+	return admit(port, conn, "Options.Secret")
 }
 
 // GuardClients returns the listener of a port for clients. Without users and a trusted network, its Accept returns a
@@ -60,7 +57,7 @@ func (g *guard) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if cause := admit(g.port, conn, "Options.Users (--admin-file)"); cause != nil {
+	if cause := admit(g.port, conn, "Options.Users"); cause != nil {
 		return &Refused{conn, cause}, nil
 	}
 	return conn, nil
@@ -73,7 +70,7 @@ func admit(port string, conn net.Conn, credentials string) error {
 	if !isOfKernel(conn, local, remote) {
 		return nil
 	}
-	const format = "%s %w, but %w: give the server %s, " + trustRemedy
+	const format = "%s %w, but %w: give the server %s, or Options.TrustedNetwork if you trust each account"
 	switch owner, err := ownerOf(remote, local); {
 	case errors.Is(err, errNoOwners):
 	case err != nil:
