@@ -66,7 +66,8 @@ func (m *master) currentUntilLocked() int64 {
 		if q.Acks == 0 { // no slave has to tell it of a promotion
 			return never
 		}
-		// A full slave answers no frame, but it connects to no other master. Consumers may need tables to free its disk.
+		// A full slave answers no frame, but it connects to no other master. It counts, because consumers may need
+		// tables to free its disk.
 		slaves := slices.Clip(m.slaves)
 		for _, p := range m.peers {
 			if p.gone.Load() && (p.isFull || p.isPaused) {

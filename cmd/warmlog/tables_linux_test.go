@@ -200,7 +200,8 @@ func TestTablesSaysThatANodeWithoutAMasterIsOutOfDate(t *testing.T) {
 	slave := embedStatic(t, "b", replication.Options{Master: replication.At(master.address)})
 	waitfor.Call(t, "the slave", master.Replication().WaitForSlaves)
 	setAll(t, master.Store(), "sessions", map[string]string{"ann": "online"})
-	waitfor.AtLeast(t, "the copy", master.Store().Stats().Visible, func() int64 { return slave.Store().Stats().Visible })
+	end := master.Store().Stats().Visible
+	waitfor.AtLeast(t, "the copy", end, func() int64 { return slave.Store().Stats().Visible })
 	storetest.Must(t, errors.Join(master.Close(), slave.Close()))
 	o := smallNode()
 	o.ClientAddress, o.Replication = "b", replication.Options{Master: replication.At(master.address)}

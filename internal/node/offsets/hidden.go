@@ -68,7 +68,8 @@ func (t *Table) findHiddenResults() {
 	_, visible := t.log.Bounds()
 	end := t.log.End()
 	h.byGroup = map[string]int64{}
-	for _, e := range t.consumers.Find(func(e positions.Entry) bool { return visible < e.Results && e.Results <= end }) {
+	isHidden := func(e positions.Entry) bool { return visible < e.Results && e.Results <= end }
+	for _, e := range t.consumers.Find(isHidden) {
 		h.addLocked(e.Group, e.Results)
 	}
 }
