@@ -52,7 +52,7 @@ func findKeys(o Options) (aws.Credentials, error) {
 // sendWith makes the last step of each request of the SDK use a transport. A client with that transport would be
 // simpler, but the SDK refuses all clients except its own once a CA bundle is set.
 func sendWith(transport http.RoundTripper) func(*middleware.Stack) error {
-	handler := smithyhttp.NewClientHandler(&http.Client{Transport: transport})
+	handler := smithyhttp.NewClientHandlerWithOptions(&http.Client{Transport: transport})
 	send := func(ctx context.Context, in middleware.DeserializeInput, _ middleware.DeserializeHandler) (
 		middleware.DeserializeOutput, middleware.Metadata, error,
 	) {

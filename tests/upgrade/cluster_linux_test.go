@@ -174,7 +174,7 @@ func TestClusterIsUpgradedNodeByNode(t *testing.T) {
 // stepDown waits until the node is a slave.
 func (p *peer) stepDown() {
 	p.t.Helper()
-	waitfor.State(p.t, "the hand-over of "+p.config.Name, func() (error, bool) {
+	_ = waitfor.State(p.t, "the hand-over of "+p.config.Name, func() (error, bool) {
 		if !p.isMaster() {
 			return nil, true
 		}
