@@ -134,6 +134,9 @@ func (all peers) openAllWithoutOrigin() (bodies []string, closeAll func()) {
 	}
 	bodies = all[0].send("production", 2)
 	all.settled()
+	// A voter that has just joined has not saved the addresses of the others yet, and could not give their seats to new
+	// disks. Only its next tick does that, and the clock of the bubble has hardly moved so far.
+	time.Sleep(time.Second)
 	return bodies, func() {
 		for _, closeOne := range closers {
 			closeOne()
