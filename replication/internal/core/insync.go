@@ -135,6 +135,10 @@ func (c *Core) beginInSyncSet() {
 		if slices.ContainsFunc(a.leavers, m.is) {
 			continue
 		}
+		// A member whose disk has failed still answers, but cannot follow. Appends must not wait for it.
+		if k != nil && k.report != nil && k.report.Stuck {
+			continue
+		}
 		if answered || !m.is(c.election.former) && (k == nil || !k.tried) {
 			l.progressOf(m).caughtUp = c.now
 		}

@@ -190,3 +190,12 @@ func TestNewLeaderDoesNotWaitForAMemberThatLeavesAfterItsAnswer(t *testing.T) {
 	r.step(Heard{m}).answer(reportOf("b", Follower, "2a")).forget()
 	r.connect("b", 100).expect("require, store ab")
 }
+
+// The former leader has resigned because its disk has failed. Its process still answers.
+func TestNewLeaderDoesNotWaitForAMemberThatIsStuck(t *testing.T) {
+	m := reportOf("m", Follower, "2a")
+	m.Stuck = true
+	r := electedOver(t, "a b m").answer(m, reportOf("b", Follower, "2a")).forget()
+	r.connect("b", 100).expect("require, store ab")
+	r.step(Stored{Epoch: 2}).expect("require, open")
+}
