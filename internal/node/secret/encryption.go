@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 )
 
 // Two ends with a secret and without TLS of the user begin TLS in the middle of their handshake, before the proofs:
@@ -55,16 +54,14 @@ func IsOffer(nonce string) bool { return strings.HasSuffix(nonce, offerMark) }
 func EncryptDialed(conn net.Conn, in io.Reader) (TLSConn, error) {
 	config := newConfig()
 	config.InsecureSkipVerify = true
-	s := &socket{Conn: conn, in: in}
-	return shakeHands(tls.Client(s, config), s)
+	return shakeHands(tls.Client(socket{conn, in}, config), conn)
 }
 
 // EncryptAccepted is [EncryptDialed] for the listening end.
 func EncryptAccepted(conn net.Conn, in io.Reader) (TLSConn, error) {
 	config := newConfig()
 	config.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return ownCertificate() }
-	s := &socket{Conn: conn, in: in}
-	return shakeHands(tls.Server(s, config), s)
+	return shakeHands(tls.Server(socket{conn, in}, config), conn)
 }
 
 // newConfig returns what both ends share. Records have their full size from the start, because a node can use only
@@ -84,73 +81,29 @@ var ownCertificate = sync.OnceValues(func() (*tls.Certificate, error) {
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: private}, err
 })
 
-func shakeHands(conn *tls.Conn, below *socket) (TLSConn, error) {
-	if err := conn.Handshake(); err != nil {
+func shakeHands(secure *tls.Conn, below net.Conn) (TLSConn, error) {
+	if err := secure.Handshake(); err != nil {
 		return nil, fmt.Errorf("TLS handshake for the secret: %w", err)
 	}
-	return &encrypted{conn, below}, nil
+	return &encrypted{secure, below}, nil
 }
 
-const (
-	// recordSize is the most bytes that a record of TLS can carry.
-	recordSize = 16 << 10
-	// maxGathered is the size in bytes at which gathered records are written. The other end can then decrypt them while
-	// this one encrypts the next.
-	maxGathered = 128 << 10
-)
-
-// encrypted is a connection with TLS for a secret. Only one goroutine may write at a time.
+// encrypted is a connection with TLS for a secret.
 type encrypted struct {
 	*tls.Conn
-	below *socket
-}
-
-// Write gives the records of b to the kernel together. crypto/tls alone would make a system call for each of them: see
-// BenchmarkStream.
-func (c *encrypted) Write(b []byte) (int, error) {
-	if len(b) <= recordSize {
-		return c.Conn.Write(b)
-	}
-	last := (len(b) - 1) / recordSize * recordSize
-	c.below.gathers.Store(true)
-	_, err := c.Conn.Write(b[:last])
-	c.below.gathers.Store(false)
-	if err != nil {
-		return 0, err
-	}
-	n, err := c.Conn.Write(b[last:])
-	return last + n, err
+	below net.Conn
 }
 
 // NetConn returns the connection that was dialed or accepted.
-func (c *encrypted) NetConn() net.Conn { return c.below.Conn }
+func (c *encrypted) NetConn() net.Conn { return c.below }
 
 // Close sends no last message of TLS, which could block. Frames have their length, so a reader notices a cut one.
 func (c *encrypted) Close() error { return c.below.Close() }
 
-// socket is the connection below TLS. crypto/tls calls its Write under a lock.
+// socket is the connection below TLS, with the reader of the caller.
 type socket struct {
 	net.Conn
-	in       io.Reader
-	gathers  atomic.Bool // another record follows at once
-	gathered []byte
+	in io.Reader
 }
 
-func (s *socket) Read(b []byte) (int, error) { return s.in.Read(b) }
-
-func (s *socket) Write(record []byte) (int, error) {
-	gathers := s.gathers.Load()
-	if !gathers && len(s.gathered) == 0 {
-		return s.Conn.Write(record)
-	}
-	s.gathered = append(s.gathered, record...)
-	if gathers && len(s.gathered) < maxGathered {
-		return len(record), nil
-	}
-	_, err := s.Conn.Write(s.gathered)
-	s.gathered = s.gathered[:0]
-	if err != nil {
-		return 0, err
-	}
-	return len(record), nil
-}
+func (s socket) Read(b []byte) (int, error) { return s.in.Read(b) }
