@@ -30,7 +30,7 @@ type Store struct {
 	// MinHorizon replaces the constant minHorizon unless it is 0. Only tests set it.
 	MinHorizon int64
 	// Positions is [retention.Manager.Positions].
-	Positions func(context.Context) (_ []retention.Position, took time.Duration, _ error)
+	Positions func(ctx context.Context, meanwhile func()) (_ []retention.Position, took time.Duration, _ error)
 	// Limits returns the limits of the disk, and the interval of their checks.
 	Limits func() health.DiskLimits
 	// Failure returns an error once the store must not change its directory any more.

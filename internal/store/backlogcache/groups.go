@@ -33,7 +33,7 @@ type activity struct {
 
 // listGroups returns the groups, the most recently active one first, and how long the store took to list them.
 func (c *Cache) listGroups(ctx context.Context) (_ []*group, took time.Duration, _ error) {
-	positions, took, err := c.store.Positions(ctx)
+	positions, took, err := c.store.Positions(ctx, c.shrink) // the disk can fill during the wait
 	if err != nil {
 		return nil, took, err
 	}

@@ -69,7 +69,10 @@ func TestCacheGoesBeforeALimitApplies(t *testing.T) {
 }
 
 // stall blocks the cache within a step until the test ends, so that it cannot shrink by itself.
-func (f *fixture) stall() {
+func (f *fixture) stall() { f.blockInReaders(func() { parts.Of(f.store).BacklogCache.Step(f.Context()) }) }
+
+// blockInReaders begins a call that lists the groups, and holds it there until the test ends.
+func (f *fixture) blockInReaders(call func()) {
 	var once sync.Once
 	entered := make(chan struct{})
 	f.options.Retention.Readers = func(string, int32) iter.Seq2[string, int64] {
@@ -78,8 +81,20 @@ func (f *fixture) stall() {
 		return nil
 	}
 	must(f, f.store.SetRetention(f.options.Retention))
-	go parts.Of(f.store).BacklogCache.Step(f.Context()) // Close waits for it
-	waitfor.Receive(f, "a step", entered)
+	go call() // Close waits for it
+	waitfor.Receive(f, "the list of groups", entered)
+}
+
+func TestCacheShrinksWhileItWaitsForRetention(t *testing.T) {
+	f := onSmallDisk(t, warmlog.Retention{WarnAbove: 80}) // the cache may fill 70 %
+	p := parts.Of(f.store)
+	f.blockInReaders(func() { _, _, _ = p.Retention.Positions(t.Context(), func() {}) }) // it has the lock of a run
+	go p.BacklogCache.Step(t.Context())
+	for range 2 { // a step shrinks once before it waits
+		before := p.BacklogCache.Bytes()
+		fillTo(t, f.dir, 70, before/3)
+		waitfor.True(t, "a smaller cache", func() bool { return p.BacklogCache.Bytes() < before })
+	}
 }
 
 func TestAppendsTakeTheSpaceOfTheCache(t *testing.T) {

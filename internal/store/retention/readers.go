@@ -36,12 +36,15 @@ type Position struct {
 var errPaused = errors.New("retention is paused")
 
 // Positions returns the positions of all known groups, except in the topics of accepted work. It waits for a run that
-// is under way, so that Limits.Readers is never called concurrently. took is the time without that wait.
-func (m *Manager) Positions(ctx context.Context) (_ []Position, took time.Duration, _ error) {
+// is under way, so that Limits.Readers is never called concurrently. That run can wait for slaves, so Positions calls
+// meanwhile once a second. took is the time without that wait.
+func (m *Manager) Positions(ctx context.Context, meanwhile func()) (_ []Position, took time.Duration, _ error) {
 	if m.paused.Load() { // the user may still be loading what Limits.Readers returns
 		return nil, 0, errPaused
 	}
-	m.mu.Lock()
+	for !m.mu.LockUnless(time.After(time.Second)) {
+		meanwhile()
+	}
 	defer m.mu.Unlock()
 	began, ledger := time.Now(), m.options.Work
 	r := &run{Manager: m, applied: m.limits.Load(), needsGroups: true, allNodeGroups: m.options.AllNodeGroups}
