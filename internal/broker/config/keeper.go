@@ -45,8 +45,8 @@ type Keeper struct {
 	mu    sync.Mutex
 	saved map[string]kept // the content of the file, by setting; guarded by mu
 	open  bool            // the file may be written; guarded by mu
-	// isCorrupt is set until a save replaces a file that does not match its checksum. Guarded by mu.
-	isCorrupt bool
+	// needsChecksum is set until a save replaces a file that has none, or does not match it. Guarded by mu.
+	needsChecksum bool
 }
 
 // NewKeeper returns a keeper whose settings are the configured ones until Load.
@@ -72,12 +72,13 @@ func (k *Keeper) Load() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	saved, err := readChanges(k.path())
-	k.isCorrupt = errors.Is(err, layout.ErrChecksum)
-	if err != nil && !k.isCorrupt {
+	isCorrupt := errors.Is(err, layout.ErrChecksum)
+	k.needsChecksum = isCorrupt || len(saved) > 0 && layout.LacksChecksum(k.path())
+	if err != nil && !isCorrupt {
 		return fmt.Errorf("%s: %w; remove the file to drop the changes of settings", k.path(), err)
 	}
 	s := k.configured
-	if k.isCorrupt { // a lost change may have raised a limit, so none deletes until an operator sets it again
+	if isCorrupt { // a lost change may have raised a limit, so none deletes until an operator sets it again
 		s.Retention.MaxAge, s.Retention.MaxBytes, s.Retention.DeleteAbove = 0, 0, 0
 	}
 	for _, r := range s.Table() {
@@ -228,7 +229,7 @@ func (k *Keeper) Save() error {
 
 func (k *Keeper) saveLocked() error {
 	changes := k.changes()
-	isCurrent := !k.isCorrupt && maps.Equal(changes, k.saved)
+	isCurrent := !k.needsChecksum && maps.Equal(changes, k.saved)
 	if !k.open || isCurrent {
 		return nil
 	}
@@ -245,7 +246,7 @@ func (k *Keeper) saveLocked() error {
 		err = fsutil.SyncDir(filepath.Dir(dir))
 	}
 	if err == nil {
-		k.saved, k.isCorrupt = changes, false
+		k.saved, k.needsChecksum = changes, false
 	}
 	return err
 }

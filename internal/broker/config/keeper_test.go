@@ -1,6 +1,7 @@
 package config
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warmlog/warmlog/internal/files/layout"
 	"github.com/warmlog/warmlog/replication"
 )
 
@@ -186,6 +188,22 @@ func TestCorruptChangesAreRefused(t *testing.T) {
 	if err := NewKeeper(s, nil).Load(); err == nil || !strings.Contains(err.Error(), k.path()+": offset 20") {
 		t.Error(err)
 	}
+}
+
+// The settings may never change again, so a flipped bit in the file of an earlier release would go unnoticed for good.
+func TestUnchangedSettingsGetAChecksum(t *testing.T) {
+	s := Defaults()
+	s.Dir = t.TempDir()
+	k := start(t, s)
+	err := change(k, "retention=9h")
+	saved, _ := json.Marshal(k.saved)
+	if err := errors.Join(err, os.WriteFile(k.path(), saved, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if start(t, s); layout.LacksChecksum(k.path()) {
+		t.Error("the file has no checksum after a start")
+	}
+	wantFlags(t, start(t, s).Now(), "retention=9h0m0s")
 }
 
 func TestSavedNumberOfSlavesAndTheDefault(t *testing.T) {
