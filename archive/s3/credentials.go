@@ -41,7 +41,8 @@ func findKeys(o Options) (aws.Credentials, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), findTimeout)
 	defer cancel()
 	found, err := config.LoadDefaultConfig(ctx, config.WithHTTPClient(client), config.WithSharedConfigProfile(profile),
-		config.WithRegion(o.Region), config.WithDefaultRegion(defaultRegion), config.WithAPIOptions(steps))
+		config.WithRegion(o.Region), config.WithDefaultRegion(defaultRegion), config.WithAPIOptions(steps),
+		config.WithBaseEndpoint(endpointForRoles()))
 	if err != nil {
 		return aws.Credentials{}, err
 	}

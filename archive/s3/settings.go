@@ -44,6 +44,17 @@ func withSettings(o Options) (completed Options, bundle string, err error) {
 	return o, bundle, nil
 }
 
+// endpointForRoles returns the endpoint_url of the profile, unless the service for roles has one of its own. The SDK
+// applies that setting only after it has made its client for roles, so it would send their tokens to AWS.
+func endpointForRoles() string {
+	env, _ := config.NewEnvConfig() // the search for credentials reports both errors
+	profile, _ := loadProfile(env)
+	if cmp.Or(os.Getenv("AWS_ENDPOINT_URL_STS"), profile.Services.ServiceValues["sts"]["endpoint_url"]) != "" {
+		return ""
+	}
+	return profile.BaseEndpoint
+}
+
 // loadProfile returns the profile that the environment selects. Only the default one may be missing.
 func loadProfile(env config.EnvConfig) (config.SharedConfig, error) {
 	name := cmp.Or(env.SharedConfigProfile, config.DefaultSharedConfigProfile)

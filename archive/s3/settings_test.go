@@ -127,6 +127,27 @@ ignore_configured_endpoint_urls = true
 	}
 }
 
+func TestTheRoleOfAProfileIsAskedForAtItsEndpoint(t *testing.T) {
+	t.Setenv("AWS_ROLE_ARN", "arn:aws:iam::123456789012:role/archive")
+	t.Setenv("AWS_WEB_IDENTITY_TOKEN_FILE", file(t, "token"))
+	for settings, want := range map[string]string{
+		"": "all.test",
+		"services = own\n[services own]\nsts =\n  endpoint_url = http://sts.test": "sts.test",
+		"ignore_configured_endpoint_urls = true":                                  "amazonaws.com",
+	} {
+		t.Setenv("AWS_CONFIG_FILE", file(t, "[default]\nendpoint_url = http://all.test\n"+settings))
+		var host string
+		record := roundTripper(func(r *http.Request) (*http.Response, error) {
+			host = r.URL.Host
+			return &http.Response{StatusCode: http.StatusForbidden, Body: http.NoBody}, nil
+		})
+		_, err := findKeys(Options{Transport: record})
+		if !strings.HasSuffix(host, want) {
+			t.Errorf("with %q the token goes to %q: %v", settings, host, err)
+		}
+	}
+}
+
 func TestAMissingProfileDoesNotSelectAWS(t *testing.T) {
 	t.Setenv("AWS_CONFIG_FILE", os.DevNull)
 	t.Setenv("AWS_PROFILE", "mistyped")
