@@ -116,6 +116,19 @@ func TestRunningNodesShrinkToOne(t *testing.T) {
 	})
 }
 
+// A slave that took the node for removed would not wait for it if the voters lost the in-sync set.
+func TestConnectedSlaveLearnsOfAReturn(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		all := openReady(t, 3)
+		must(t, all[0].remove(all[2]))
+		all[2:].restart()
+		time.Sleep(quiet)
+		if removed := all[1].Status().Replication.Removed; len(removed) > 0 {
+			t.Errorf("the slave takes %q for removed", removed)
+		}
+	})
+}
+
 func TestRemovedNodeStaysOutUntilItRestarts(t *testing.T) {
 	type row struct {
 		size  int

@@ -363,7 +363,18 @@ func (c *Core) advanceReturns() {
 		case node.Returns && (c.config.Elected || c.tellOfReturn(node) == nil):
 			c.notice(slog.LevelInfo, "a removed node is back in the group", slog.String("returned", node.label()))
 			c.setRemoved(slices.Delete(slices.Clone(nodes), i, i+1))
+			c.tellSlaves()
 			return
+		}
+	}
+}
+
+// tellSlaves sends the list of an elected leader to its slaves. They would otherwise learn of a return only with their
+// next connection. If the voters lost the in-sync set before, a candidate would not wait for the returned node.
+func (c *Core) tellSlaves() {
+	for i := range c.contacts {
+		if k := &c.contacts[i]; c.config.Elected && c.isSlave(k) {
+			c.ask(k, retryInterval)
 		}
 	}
 }
