@@ -40,6 +40,7 @@ var aims = map[uint64]string{
 
 	200: "removed-peer",
 	280: "lost-peer",
+	340: "reused-address",
 
 	3678: "outdated-backup",
 }

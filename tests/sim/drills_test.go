@@ -59,6 +59,7 @@ var drills = []drill{
 	{"no-etcd", drillNoEtcd, (*run).hasEtcd},
 	{"removed-peer", drillRemovedPeer, (*run).mayBePeers},
 	{"lost-peer", drillLostPeer, (*run).mayBePeers},
+	{"reused-address", drillReusedAddress, (*run).mayBePeers},
 	{"replaced-voter", drillReplacedVoter, func(r *run) bool { return r.hasVoters }},
 	{"restored-voters", drillRestoredVoters, func(r *run) bool { return r.hasVoters }},
 	{"restored-voters", drillRestoredVoters, func(r *run) bool { return r.hasVoters }},

@@ -24,7 +24,6 @@ import (
 	"github.com/warmlog/warmlog/internal/store/parts"
 	"github.com/warmlog/warmlog/internal/testing/logtest"
 	"github.com/warmlog/warmlog/internal/testing/memlease"
-	"github.com/warmlog/warmlog/internal/testing/memnet"
 	"github.com/warmlog/warmlog/node"
 	"github.com/warmlog/warmlog/replication"
 	"github.com/warmlog/warmlog/schedule"
@@ -78,7 +77,7 @@ type process struct {
 	scheduler *schedule.Scheduler
 	state     node.State
 	started   time.Time
-	network   *memnet.Process
+	network   tapped
 	lease     *memlease.Client
 	voter     *checkedLease // nil unless the run has voters
 	// member and wiring are those of package peers, while the voter shares the port of the node.
@@ -218,7 +217,7 @@ func (m *machine) start() {
 // boot returns a process that has not opened its node yet.
 func (m *machine) boot() *process {
 	m.r.note("%s starts", m.name)
-	p := &process{machine: m, network: m.r.network.Process(m.ip), lease: m.r.leases.Client(m.r.ttl)}
+	p := &process{machine: m, network: m.r.tap(m.ip), lease: m.r.leases.Client(m.r.ttl)}
 	p.started = time.Now()
 	p.lease.SetFault(m.leaseFault)
 	p.ctx, p.cancel = context.WithCancel(m.r.ctx)
