@@ -170,7 +170,8 @@ func (w *world) change() {
 		w.retain(w.slave, warmlog.Retention{MaxAge: age})
 		for _, at := range []*place{w.master, w.slave} {
 			waitfor.True(t, "each node learns that no other one has the messages", func() bool {
-				return !parts.Of(at.store).History.HasOlder(t.Context(), topic, 0)
+				p := parts.Of(at.store) // a slave fetches nothing, but its searches say whether they are complete
+				return !p.History.HasOlder(t.Context(), topic, 0) && !p.Queues.HasOlder(t.Context(), topic)
 			})
 		}
 		waitfor.True(t, "the master saves that for other processes", func() bool {
