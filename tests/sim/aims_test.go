@@ -59,6 +59,8 @@ var guards = map[string]string{
 	"journal-goes-on": "absent-journal", "full-slave-silent": "full-source", "name-is-source": "unmounted-source",
 	"slave-awaited-for-good": "last-copy",
 
+	"groups-merge": "reused-address", "clear-text": "",
+
 	"records-not-carried": "without-node", "tombstones-expire-without-node": "without-node",
 	"failed-save-not-carried": "without-node", "tombstones-expire-unsaved": "without-node",
 	"uncopied-work-goes": "uncopied-work", "size-waits-for-slave": "uncopied-work",

@@ -64,6 +64,22 @@ var otherBugs = []planted.Bug{
 	}},
 	bug("waits-for-straggler", "replication/internal/core/stragglers.go",
 		"p.straggles = ", `p.straggles = !planted("waits-for-straggler") && `),
+	bug("clear-text", "internal/node/secret/encryption.go",
+		"return !hasTLS &&", `return !hasTLS && !planted("clear-text") &&`),
+	{Name: "groups-merge", Test: "TestSeeds", Program: "tests/sim", Edits: []planted.Edit{
+		{
+			File: "replication/raftlease/strangers.go", Old: "if caller == nil ||",
+			New: `if caller == nil || planted("groups-merge") ||`,
+		},
+		{
+			File: "replication/raftlease/strangers.go", Old: "if !slices.ContainsFunc(v, isForeign) {",
+			New: `if !slices.ContainsFunc(v, isForeign) || planted("groups-merge") {`,
+		},
+		{
+			File: "replication/strangers.go", Old: "if !ok {",
+			New: `if !ok || planted("groups-merge") {`,
+		},
+	}},
 
 	// No release has had these.
 	bug("changes-overlap", "internal/node/catalog/change.go", "\tdefer unlock()\n\tterm :=",
