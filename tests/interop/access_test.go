@@ -78,6 +78,7 @@ func TestPermissionsOfRepliesAndTraces(t *testing.T) {
 	}
 	java(t, "securedRequest", "asker", "of-asker", n.names, "expert", "of-expert")
 	waitfor.True(t, "the traces of the producer and of the consumer", hasTraces)
+	java(t, "endRequest")
 }
 
 // mqadmin creates a user, which survives a kill. The Go client uses it, and the Java client does so over TLS.

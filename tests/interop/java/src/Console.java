@@ -48,6 +48,7 @@ public class Console {
             case "signedAdmin": return Secured::admin;
             case "secured": return Secured::clients;
             case "securedRequest": return Secured::request;
+            case "endRequest": return words -> { Secured.endRequest.run(); return ""; };
             case "readInOrder": return Reader::readInOrder;
             case "forms": return Clients::forms;
             case "autoBatch": return Clients::autoBatch;

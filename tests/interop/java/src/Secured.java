@@ -70,11 +70,16 @@ class Secured {
         replier.send(MessageUtil.createReplyMessage(questions.peek(), "because".getBytes()));
         Console.await("the reply", reply::isDone);
         reply.get();
-        c.shutdown(); // sends the last traces
-        replier.shutdown();
-        asker.shutdown();
+        endRequest = () -> {
+            c.shutdown();
+            replier.shutdown();
+            asker.shutdown();
+        };
         return "";
     }
+
+    /** Stops the clients of request. They send their traces in the background, and a shutdown can drop the last ones. */
+    static volatile Runnable endRequest;
 
     /** Returns the code of the answer. The key is not ASCII, because the signature covers it. */
     static int send(DefaultMQProducer p, String topic) throws Exception {
