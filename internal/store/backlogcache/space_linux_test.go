@@ -69,7 +69,9 @@ func TestCacheGoesBeforeALimitApplies(t *testing.T) {
 }
 
 // stall blocks the cache within a step until the test ends, so that it cannot shrink by itself.
-func (f *fixture) stall() { f.blockInReaders(func() { parts.Of(f.store).BacklogCache.Step(f.Context()) }) }
+func (f *fixture) stall() {
+	f.blockInReaders(func() { parts.Of(f.store).BacklogCache.Step(f.Context()) })
+}
 
 // blockInReaders begins a call that lists the groups, and holds it there until the test ends.
 func (f *fixture) blockInReaders(call func()) {
