@@ -95,7 +95,11 @@ func TestCacheShrinksWhileItWaitsForRetention(t *testing.T) {
 	for range 2 { // a step shrinks once before it waits
 		before := p.BacklogCache.Bytes()
 		fillTo(t, f.dir, 70, before/3)
-		waitfor.True(t, "a smaller cache", func() bool { return p.BacklogCache.Bytes() < before })
+		waitfor.True(t, "a smaller cache, whose files are gone", func() bool {
+			usage, err := fsutil.DiskUsage(f.dir)
+			must(t, err)
+			return p.BacklogCache.Bytes() < before && usage.Used <= usage.All*70/100
+		})
 	}
 }
 
