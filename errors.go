@@ -103,7 +103,10 @@ var ErrRole = errors.New("wrong role")
 
 // explained returns the error of a read for the caller: ErrClosed if the read met Close.
 func (s *Store) explained(err error) error {
-	if err != nil && s.closed.Load() {
+	switch {
+	case err == nil:
+		return nil
+	case s.closed.Load():
 		return ErrClosed
 	}
 	return mapfile.Explained(err)

@@ -126,7 +126,7 @@ func (d *Dispatcher) awaitDeletions(ctx context.Context, pos int64) error {
 // CompleteDeletions clears the queues of the deletions that are dispatched. Until then, readers see the records in the
 // batch of a deletion together with its messages. It dispatches nothing, so it also returns while dispatch waits.
 func (d *Dispatcher) CompleteDeletions() {
-	if _, isPending := d.nextDeletion(); !isPending {
+	if !d.hasPending.Load() {
 		return
 	}
 	d.mu.Lock()
@@ -161,6 +161,7 @@ func (d *Dispatcher) addPending(next pendingDeletion) {
 		return cmp.Compare(p.pos, pos)
 	})
 	d.pending = slices.Insert(d.pending, i, next)
+	d.hasPending.Store(true)
 	d.listMu.Unlock()
 	d.wakeWaitersOfLog()
 }
@@ -224,6 +225,7 @@ func (d *Dispatcher) executeDeletion() {
 	d.listMu.Lock()
 	d.pending[0] = pendingDeletion{}
 	d.pending = d.pending[1:] // later ones have higher positions
+	d.hasPending.Store(len(d.pending) > 0)
 	d.listMu.Unlock()
 	if d.options.ReadOnly {
 		d.removeQueues(queues)

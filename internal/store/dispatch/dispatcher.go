@@ -155,6 +155,8 @@ type Dispatcher struct {
 	changes queueChanges
 	pending []pendingDeletion     // in order of position
 	deleted []*consumequeue.Queue // they have a tombstone, and ForgetDeleted may be able to remove them
+	// hasPending changes with pending. Each read of a table looks at it, and must not contend for listMu.
+	hasPending atomic.Bool
 }
 
 // Open returns a dispatcher with each queue that has a directory. The files of a queue are read at its first use.

@@ -35,8 +35,14 @@ func (r Reader) current(ctx context.Context, topic string) (_ *table, isWhole bo
 		if err := host.Refresh(ctx); err != nil {
 			return nil, false, err
 		}
-		var t *table
+		t := all.find(topic)
+		if t != nil {
+			if isCurrent, isSettled := t.progress(); isCurrent && isSettled {
+				return t, true, nil
+			}
+		}
 		if isEmpty(all.queueOf(topic)) {
+			t = nil
 			if !all.mayLackTables(ctx) && isEmpty(all.queueOf(topic)) { // again: the slave may just have got it
 				return nil, true, nil
 			}

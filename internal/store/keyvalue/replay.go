@@ -13,17 +13,17 @@ import (
 	"github.com/warmlog/warmlog/message"
 )
 
-// isCurrent reports whether the index has all dispatched records. An index with defects never counts as current,
-// because a later mark may have cured them.
-func (t *table) isCurrent() bool {
+// progress reports whether the index has all dispatched records, and the result of [index.isSettled]. An index with
+// defects never counts as current, because a later mark may have cured them.
+func (t *table) progress() (isCurrent, isSettled bool) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	x := t.index
 	if x.queue == nil || x.firstDefect != math.MaxInt64 || t.isStale.Load() {
-		return false
+		return false, x.isSettled()
 	}
 	bounds, isKnown := x.queue.Known()
-	return isKnown && bounds.Max == x.next && x.next > 0 && !x.generation.Ended()
+	return isKnown && bounds.Max == x.next && x.next > 0 && !x.generation.Ended(), x.isSettled()
 }
 
 // maxReloads limits how often a replay begins again, because retention or a truncation has overtaken it.
@@ -31,7 +31,7 @@ const maxReloads = 16
 
 // catchUp applies the dispatched records that the index lacks. It returns errOutdated if the table has left the memory.
 func (t *table) catchUp(ctx context.Context) error {
-	if t.isCurrent() {
+	if isCurrent, _ := t.progress(); isCurrent {
 		return nil
 	}
 	t.reading.Lock()

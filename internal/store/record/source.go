@@ -8,7 +8,6 @@
 package record
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -101,7 +100,12 @@ func (s *Source) copyResident(off, size int64) (copied []byte) {
 	}
 	defer mapping.Release()
 	if at := off - base; at+size <= int64(len(data)) && (off >= s.Log.Fresh() || isInMemory(mapping, at, size)) {
-		_ = mapfile.Guard(func() { copied = bytes.Clone(data[at : at+size]) }) // the system call gets the error
+		_ = mapfile.Guard(func() { // the system call gets the error
+			from := data[at : at+size]
+			to := make([]byte, len(from)) // faster than bytes.Clone, which rounds the capacity up and clears the rest
+			copy(to, from)
+			copied = to
+		})
 	}
 	return copied
 }
