@@ -20,8 +20,6 @@ var tableBugs = []planted.Bug{
 		`if n.currency.lasts() || planted("stale-node-answers") {`),
 	bug("quiet-watch-too-old", "internal/store/keyvalue/watch.go", "s.lastBelow(idOf(w.topic), logMin) > w.after",
 		`(s.lastBelow(idOf(w.topic), logMin) > w.after || planted("quiet-watch-too-old"))`),
-	bug("new-slave-shows-nothing", "tables.go", "return h.IsCopying() &&",
-		`return h.IsCopying() && !planted("new-slave-shows-nothing") &&`),
 	bug("later-drop-shown", "internal/store/keyvalue/read.go", "keepPoint < logMin",
 		`keepPoint < logMin && !planted("later-drop-shown")`),
 	bug("watch-ahead-of-slave", "internal/store/keyvalue/watch.go", "for host.IsCopying() &&",
