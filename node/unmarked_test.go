@@ -76,10 +76,11 @@ func TestEndOfAShorterQueueEndsNoGuard(t *testing.T) {
 		slave.follows(master)
 		read(slave, 0)
 		time.Sleep(exchange)
-		read(master, 0)
-		master.commit(2)
+		master.put(0, "next", 2)
+		read(master, 2) // only a master knows that a read has reached the end
+		master.commit(4)
 		master.put(0, "later", 14)
-		master.ignores(12, 2)
+		master.ignores(12, 4)
 	})
 }
 
