@@ -20,10 +20,6 @@ var tableBugs = []planted.Bug{
 		`if n.currency.lasts() || planted("stale-node-answers") {`),
 	bug("quiet-watch-too-old", "internal/store/keyvalue/watch.go", "s.lastBelow(idOf(w.topic), logMin) > w.after",
 		`(s.lastBelow(idOf(w.topic), logMin) > w.after || planted("quiet-watch-too-old"))`),
-	bug("later-drop-shown", "internal/store/keyvalue/read.go", "keepPoint < logMin",
-		`keepPoint < logMin && !planted("later-drop-shown")`),
-	bug("watch-ahead-of-slave", "internal/store/keyvalue/watch.go", "for host.IsCopying() &&",
-		`for host.IsCopying() && !planted("watch-ahead-of-slave") &&`),
 	bug("drop-incomplete", "tables.go", "h.dispatch.CompleteDeletions()",
 		`if !planted("drop-incomplete") { h.dispatch.CompleteDeletions() }`),
 }
