@@ -59,8 +59,9 @@ type cluster struct {
 	operator     *client      // always reaches all others
 	numbers      atomic.Int64 // messages sent
 	acknowledged atomic.Int64
-	stops        []func() // of the workload
-	checked      bool     // the history was checked
+	minBody      atomic.Int64 // bytes that each new message has beyond its random ones
+	stops        []func()     // of the workload
+	checked      bool         // the history was checked
 }
 
 // newCluster starts the name servers, and prepares nodes. Each node gets the flags that the function returns; it can

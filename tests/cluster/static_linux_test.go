@@ -71,7 +71,9 @@ func TestInterruptedCopyOfMasterIsFinished(t *testing.T) {
 	t.Parallel()
 	c := startStatic(t, 2)
 	master, slave := c.nodes[0], c.nodes[1]
-	c.accepts(5000)
+	c.minBody.Store(segmentSize / 100) // a busy machine takes minutes to fill segments with small messages
+	c.accepts(350)
+	c.minBody.Store(0)
 	slow := c.slow(slave.host, 500_000)
 	c.begin(slow)
 	c.replaceDisk(master)

@@ -58,7 +58,7 @@ func (c *cluster) produce(k *client, stopped func() bool) {
 			continue
 		}
 		from := c.history.now()
-		e := k.send(leader, int(c.numbers.Add(1)), rand.IntN(queues), rand.IntN(maxBody))
+		e := k.send(leader, int(c.numbers.Add(1)), rand.IntN(queues), int(c.minBody.Load())+rand.IntN(maxBody))
 		e.from, e.node = from, c.nameOf(e.node)
 		c.history.add(e)
 		if e.outcome == acknowledged {
