@@ -59,7 +59,7 @@ type cluster struct {
 	operator     *client      // always reaches all others
 	numbers      atomic.Int64 // messages sent
 	acknowledged atomic.Int64
-	minBody      atomic.Int64 // bytes that each new message has beyond its random ones
+	minBody      atomic.Int64 // bytes that are added to the random size of each new message
 	stops        []func()     // of the workload
 	checked      bool         // the history was checked
 }

@@ -35,14 +35,13 @@ func (r Reader) current(ctx context.Context, topic string) (_ *table, isWhole bo
 		if err := host.Refresh(ctx); err != nil {
 			return nil, false, err
 		}
-		t := all.find(topic)
-		if t != nil {
+		if t := all.find(topic); t != nil { // most reads end here, and need not look up the queue
 			if isCurrent, isSettled := t.progress(); isCurrent && isSettled {
 				return t, true, nil
 			}
 		}
+		var t *table
 		if isEmpty(all.queueOf(topic)) {
-			t = nil
 			if !all.mayLackTables(ctx) && isEmpty(all.queueOf(topic)) { // again: the slave may just have got it
 				return nil, true, nil
 			}
